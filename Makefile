@@ -34,14 +34,17 @@ PACKAGES := -p wellhead-cli -p wellhead-ffi
 SIMS := -p wellhead-sim -p wellhead-quorum-sim -p wellhead-cluster-sim
 
 export WELLHEAD_TEST_CARGO := --locked --quiet
-export WELLHEAD_TEST_TARGETS := --workspace --features wellhead-python/postgres --lib --bins --tests
-# The first tier is a part of that build, except that its Python module lacks PostgreSQL's protocol.
+export WELLHEAD_TEST_TARGETS := --workspace --features wellhead-python/sql --lib --bins --tests
+# The first tier is a part of that build, except that its Python module lacks the feature `sql`.
 # It enables the features that the other members would.
 export WELLHEAD_FIRST_PACKAGES := \
 	-p wellhead -p wellhead-sys -p wellhead-log -p wellhead-tests -p wellhead-ffi \
 	-p wellhead-python --features wellhead-base/bugs,wellhead-log/sim
 # `make quick` is a part of the first tier. Its one small test makes Cargo choose the same features.
 QUICK_TARGETS := $(WELLHEAD_FIRST_PACKAGES) --lib --test generations
+ifneq ($(filter-out 0,$(SQL)),)
+QUICK_TARGETS += --features wellhead-python/sql
+endif
 QUICK := $(CURDIR)/build/quick
 # With WITH_CLIPPY=1 the test build also lints, so it needs the examples and benchmarks too.
 ifdef WITH_CLIPPY
@@ -95,7 +98,7 @@ flights-go:
 
 # ---- The quick build, and the demos
 
-quick: ## the command, the Python package and the Go library, unoptimized, in build/quick
+quick: ## the command, the Python package and the Go library, unoptimized [SQL=1]
 	@$(NEEDS) rust python
 	@$(MAKE) checkout
 	@$(STEP) "quick build" $(filter-out --quiet,$(TEST_BUILD)) $(QUICK_TARGETS)

@@ -138,7 +138,6 @@ const ARROWS: &[(&str, &[&str])] = &[
             "streams",
             "net",
             "files",
-            "query",
             "datafusion",
             "pipelines",
             "session",
@@ -166,18 +165,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ffi", &["base", "wellhead"]),
     (
         "python",
-        &[
-            "sys",
-            "base",
-            "wellhead",
-            "files",
-            "query",
-            "session",
-            "commands",
-            "sql",
-            "streams-sql",
-            "postgres",
-        ],
+        &["sys", "base", "wellhead", "files", "session", "commands", "datafusion", "postgres"],
     ),
     ("examples", &["wellhead"]),
 ];

@@ -160,7 +160,6 @@ fn remove(handle: u64, noun: &str, wanted: impl Fn(&Object) -> bool) -> Result<O
 
 pub struct AdminClient {
     pub admin: Admin,
-    /// Kept between calls, because a client's first pull query of a table takes more requests.
     #[cfg(feature = "pipelines")]
     pub queries: wellhead::pipelines::Client,
     pub(crate) connection: LazyConnection,

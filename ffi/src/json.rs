@@ -152,12 +152,6 @@ pub fn call(client: &AdminClient, op: &str, request: &str, timeout: Duration) ->
         "list_offsets" => topics::list_offsets(admin, &r, timeout),
         "execute" => return client.connection.execute(&r, timeout),
         #[cfg(feature = "pipelines")]
-        "execute_sql" => return queries::execute_sql(&client.queries, &r, timeout),
-        #[cfg(feature = "pipelines")]
-        "pull_query" => return queries::pull_query(&client.queries, &r, timeout),
-        #[cfg(feature = "pipelines")]
-        "catch_up_queries" => return queries::catch_up(&client.queries, timeout),
-        #[cfg(feature = "pipelines")]
         "wait_for_version" => return queries::wait_for(&client.queries, &r, timeout),
         _ => security::call(admin, op, &r, timeout),
     };

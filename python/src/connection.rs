@@ -1,11 +1,10 @@
 //! The native base of `wellhead.connect`. `wellhead/_values.py` converts the values of results.
 
 use crate::frame::Frame;
-use crate::queries::QueryClient;
-use crate::query_engine;
-use crate::session::{STACK_BYTES, Script, parameters};
-use crate::streams::raise;
+use crate::row_stream::RowStream;
+use crate::streams::{invalid_json, parameters, raise};
 use crate::wait::{self, ForkGuard, lock, seconds};
+use crate::{push_query, relation};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{DurationMicrosecondType, IntervalMonthDayNanoType};
 use arrow_array::{ArrayRef, RecordBatch};
@@ -14,13 +13,16 @@ use serde_json::{Map, Value, json};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use wellhead::pipelines::Client;
 use wellhead::streams::Chunk;
 use wellhead::streams::chunk::{Op, kernel};
 use wellhead::streams::logical::SqlType;
+use wellhead::streams::sql::memory::MemoryLimit;
 use wellhead_base::Result;
-use wellhead_session::{Output, Parameters, PushQuery};
-use wellhead_sql::Postgres;
+use wellhead_session::{Output, Parameters, PushQuery, Settings};
 
+/// The SQL parser is recursive, so it gets a main thread's stack.
+pub const STACK_BYTES: usize = 8 << 20;
 /// How long a call may wait on the caller's thread, where Ctrl-C cannot end it.
 const UNINTERRUPTED_MAX: Duration = Duration::from_secs(1);
 
@@ -29,19 +31,25 @@ pub fn _bootstrap_servers(address: &str) -> PyResult<String> {
     wellhead_session::bootstrap_servers(address).map_err(|e| raise(&e))
 }
 
-/// A statement's rows, row count, message and warnings.
-type Executed = (Option<Rows>, Option<u64>, String, Vec<String>);
+/// The names and numbers of a script's placeholders.
+#[pyfunction]
+pub fn _placeholders(script: &str) -> PyResult<Vec<String>> {
+    Parameters::names_in(script).map_err(|e| raise(&e))
+}
 
-/// What SET has chosen, for the connection that a forked child opens. It is locked only with the
+/// A statement's rows, row count, message and warnings.
+pub type Executed = (Option<Rows>, Option<u64>, String, Vec<String>);
+
+/// The latest settings, for the connection that a forked child opens. It is locked only with the
 /// GIL, so no fork leaves it locked.
 #[pyclass(name = "_SessionSettings", module = "wellhead._wellhead", frozen)]
-pub struct SessionSettings(Mutex<Option<Postgres>>);
+pub struct SessionSettings(Mutex<Option<Settings>>);
 
 #[pymethods]
 impl SessionSettings {
     #[new]
     fn new() -> Self {
-        Self(Mutex::new(Some(Postgres::default())))
+        Self(Mutex::default())
     }
 }
 
@@ -71,14 +79,14 @@ impl Connection {
         let outcome = wait::run_with_stack(py, STACK_BYTES, move || {
             let mut keep_waiting = || !abandoned.load(Relaxed) && !shared.is_closed.load(Relaxed);
             let mut connection = lock(&shared.connection);
-            let before = connection.dialect_mut().clone();
-            let result = work(&mut connection, &mut keep_waiting);
-            (result, Some(connection.dialect_mut().clone()).filter(|after| *after != before))
+            (work(&mut connection, &mut keep_waiting), connection.settings())
         });
         is_abandoned.store(true, Relaxed);
-        let (result, changed) = outcome?;
-        if let Some(dialect) = changed {
-            *lock(&self.1.get().0) = dialect;
+
+        let (result, settings) = outcome?;
+        let mut latest = lock(&self.1.get().0);
+        if latest.as_ref().map_or(0, |latest| latest.revision) < settings.revision {
+            *latest = Some(settings);
         }
         result.map_err(|e| raise(&e))
     }
@@ -91,15 +99,19 @@ impl Connection {
         py: Python<'_>,
         properties: Vec<(String, String)>,
         timeout: f64,
+        memory_limit: Option<String>,
         settings: Py<SessionSettings>,
     ) -> PyResult<Self> {
         crate::log::install_subscriber();
-        query_engine::register();
-        let dialect = lock(&settings.get().0).clone();
+        let earlier = lock(&settings.get().0).clone();
         let open = move || {
             let timeout = seconds(Some(timeout));
             let mut connection = wellhead_session::Connection::new(&properties, timeout)?;
-            *connection.dialect_mut() = dialect;
+            let memory_limit = memory_limit.as_deref().map(MemoryLimit::parse);
+            connection.options_mut().memory_limit = memory_limit.transpose()?;
+            if let Some(settings) = earlier {
+                connection.restore(settings);
+            }
             let admin = connection.admin().clone();
             admin.describe_cluster(timeout)?;
             Ok(Shared { connection: connection.into(), admin, is_closed: false.into(), timeout })
@@ -108,9 +120,18 @@ impl Connection {
         Ok(Connection(ForkGuard::new(Arc::new(shared.map_err(|e| raise(&e))?)), settings))
     }
 
-    /// A client whose calls do not wait for the connection's statements.
-    fn query_client(&self) -> QueryClient {
-        QueryClient::of(&self.0.get().admin)
+    /// It does not wait for the connection's statements. `version` is the text of one.
+    fn wait_for(
+        &self,
+        py: Python<'_>,
+        name: String,
+        version: String,
+        timeout: Option<f64>,
+    ) -> PyResult<()> {
+        self.0.check("connection")?;
+        let client = Client::from_admin(self.0.get().admin.clone());
+        let work = move || client.wait_for(&name, &version.parse()?, seconds(timeout));
+        wait::run_with_stack(py, STACK_BYTES, work)?.map_err(|e| raise(&e))
     }
 
     fn execute(&self, py: Python<'_>, script: String, params: String) -> PyResult<Executed> {
@@ -142,8 +163,40 @@ impl Connection {
         })
     }
 
-    fn parse(&self, py: Python<'_>, script: String, params: String) -> PyResult<Script> {
-        self.run(py, move |connection, _| Script::of_connection(connection, &script, &params))
+    fn stream(&self, py: Python<'_>, query: String, params: String) -> PyResult<RowStream> {
+        self.run(py, move |c, _| RowStream::start(c.duplicate(), query, parameters(&params)?))
+    }
+
+    /// None, and runs nothing, unless the script ends with a query with EMIT.
+    fn follow(
+        &self,
+        py: Python<'_>,
+        script: String,
+        params: String,
+    ) -> PyResult<Option<push_query::PushQuery>> {
+        self.run(py, move |connection, keep_waiting| {
+            let query = connection.follow(&script, &parameters(&params)?, keep_waiting)?;
+            Ok(query.map(push_query::PushQuery::new))
+        })
+    }
+
+    fn relation(&self, py: Python<'_>, name: String) -> PyResult<(Option<String>, Vec<String>)> {
+        self.run(py, move |connection, _| relation::resolve(connection.names(), &name))
+    }
+
+    /// Gives a temporary name to the source of a plan, which is JSON.
+    fn declare_topic(
+        &self,
+        py: Python<'_>,
+        name: String,
+        source: String,
+        columns: Vec<(String, String)>,
+    ) -> PyResult<()> {
+        self.run(py, move |connection, _| {
+            let typed = columns.into_iter().map(|(name, ty)| Ok((name, SqlType::parse(&ty)?)));
+            let source = serde_json::from_str(&source).map_err(invalid_json)?;
+            connection.names_mut().declared.add_topic(&name, source, typed.collect::<Result<_>>()?)
+        })
     }
 
     fn is_in_utc(&self, py: Python<'_>) -> PyResult<bool> {
@@ -170,7 +223,7 @@ impl Connection {
     }
 }
 
-fn executed(
+pub fn executed(
     Output { chunks, types, row_count, message, warnings, .. }: Output,
 ) -> Result<Executed> {
     let rows = Chunk::concat(&chunks)?.map(|chunk| Rows { chunk, types });
@@ -197,6 +250,15 @@ impl Rows {
 
 #[pymethods]
 impl Rows {
+    /// These rows from `start` on, and then the others.
+    fn joined(&self, start: usize, others: Vec<PyRef<'_, Rows>>) -> PyResult<Rows> {
+        let own =
+            self.chunk.slice(start.min(self.chunk.len()), self.chunk.len().saturating_sub(start));
+        let all = [own].into_iter().chain(others.iter().map(|rows| rows.chunk.clone()));
+        let chunk = Chunk::concat(&all.collect::<Vec<_>>()).map_err(|e| raise(&e))?;
+        Ok(Rows { chunk: chunk.expect("there is a first chunk"), types: self.types.clone() })
+    }
+
     fn physical(&self) -> PyResult<Frame> {
         self.frame(|_, column| Ok(column.clone())).map_err(|e| raise(&e))
     }

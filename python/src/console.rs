@@ -1,8 +1,8 @@
 //! The native base of `wellhead.Console`.
 
 use crate::broker::{Broker, Engine};
+use crate::errors;
 use crate::wait::{self, ForkGuard, lock};
-use crate::{errors, query_engine};
 use pyo3::prelude::*;
 use std::sync::Mutex;
 use wellhead_base::{Code, Error};
@@ -18,7 +18,6 @@ pub struct Console {
 impl Console {
     #[new]
     fn new(broker: &Broker, listen: String, write: bool, hosts: Vec<String>) -> PyResult<Self> {
-        query_engine::register();
         let engine = lock(&broker.engine);
         let closed = || errors::raise(&Error::new(Code::STATE, "the broker is closed"));
         let engine = engine.as_ref().ok_or_else(closed)?;

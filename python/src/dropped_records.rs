@@ -1,5 +1,5 @@
-//! Stores and logs the dropped-record report of the last scan of a topic or file. Scans may finish
-//! on non-Python threads.
+//! Stores and logs the dropped-record report of the last scan of a topic. Scans may finish on
+//! non-Python threads.
 
 use crate::log;
 use crate::wait::lock;
@@ -11,7 +11,6 @@ use wellhead::streams::run;
 
 #[pyclass(name = "_Told", module = "wellhead._wellhead", frozen)]
 pub struct ScanReport {
-    pub log_warnings: bool,
     last: Mutex<run::DroppedRecords>,
     /// The warnings of the current query, which may scan its table several times.
     logged: Mutex<HashSet<String>>,
@@ -20,11 +19,9 @@ pub struct ScanReport {
 impl ScanReport {
     /// Stores the report of a finished scan.
     pub fn store(&self, dropped: run::DroppedRecords) {
-        if self.log_warnings {
-            for line in dropped.entries().iter().map(ToString::to_string) {
-                if lock(&self.logged).insert(line.clone()) {
-                    tracing::warn!("{line}");
-                }
+        for line in dropped.entries().iter().map(ToString::to_string) {
+            if lock(&self.logged).insert(line.clone()) {
+                tracing::warn!("{line}");
             }
         }
         self.update(dropped);
@@ -38,11 +35,10 @@ impl ScanReport {
 
 #[pymethods]
 impl ScanReport {
-    /// With `aloud`, reports are also logged to the `wellhead` logger.
     #[new]
-    fn new(aloud: bool) -> Self {
+    fn new() -> Self {
         log::install_subscriber();
-        Self { log_warnings: aloud, last: Mutex::default(), logged: Mutex::default() }
+        Self { last: Mutex::default(), logged: Mutex::default() }
     }
     fn begin_query(&self) {
         lock(&self.logged).clear();

@@ -22,6 +22,8 @@ mod connection;
 #[cfg(feature = "full")]
 mod console;
 mod consumer;
+#[cfg(feature = "full")]
+mod datafusion;
 mod dropped_records;
 mod errors;
 mod event_store;
@@ -35,16 +37,14 @@ mod log;
 mod message;
 mod paths;
 mod producer;
+#[cfg(feature = "full")]
 mod push_query;
 #[cfg(feature = "full")]
-mod queries;
+mod relation;
 #[cfg(feature = "full")]
-mod query_engine;
-mod session;
+mod row_stream;
 mod share;
 mod shutdown;
-#[cfg(feature = "full")]
-mod sql;
 mod stats;
 mod streams;
 mod table;
@@ -70,10 +70,11 @@ mod _wellhead {
     #[cfg(feature = "full")]
     #[pymodule_export]
     use super::command::_command;
-    #[pymodule_export]
     #[cfg(feature = "full")]
     #[pymodule_export]
-    use super::connection::{_bootstrap_servers, Connection, Rows, SessionSettings, Subscription};
+    use super::connection::{
+        _bootstrap_servers, _placeholders, Connection, Rows, SessionSettings, Subscription,
+    };
     #[cfg(feature = "full")]
     #[pymodule_export]
     use super::console::Console;
@@ -101,19 +102,9 @@ mod _wellhead {
     #[pymodule_export]
     use super::producer::Producer;
     #[pymodule_export]
-    use super::push_query::PushQuery;
-    #[cfg(feature = "full")]
-    #[pymodule_export]
-    use super::queries::QueryClient;
-    #[pymodule_export]
-    use super::session::{_placeholders, Script, SqlCatalog};
-    #[pymodule_export]
     use super::share::ShareConsumer;
     #[pymodule_export]
     use super::shutdown::_end_clients;
-    #[cfg(feature = "full")]
-    #[pymodule_export]
-    use super::sql::{_sql_names, SqlProgram, SqlScan};
     #[pymodule_export]
     use super::streams::{
         _configure_registry, _parse_expr, _plan_check, _plan_describe, _plan_diff, _plan_sql,
@@ -127,6 +118,12 @@ mod _wellhead {
     use super::wait::_forked;
     #[pymodule_export]
     use super::worker_pool::WorkerPool;
+    #[cfg(feature = "full")]
+    #[pymodule_export]
+    use super::{
+        datafusion::_use_datafusion, push_query::PushQuery, relation::_read_warnings,
+        row_stream::RowStream,
+    };
 
     #[pymodule_init]
     fn init(m: &Bound<'_, PyModule>) -> PyResult<()> {
@@ -134,8 +131,11 @@ mod _wellhead {
         m.add("__commit__", wellhead::COMMIT)?;
         wellhead_base::build_info::set_commit(wellhead::COMMIT);
         wellhead::SharedBroker::register_scheme();
-        #[cfg(feature = "postgres")]
-        wellhead_postgres::register();
+        #[cfg(feature = "sql")]
+        {
+            datafusion::register();
+            wellhead_postgres::register();
+        }
         errors::register(m)
     }
 }

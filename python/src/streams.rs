@@ -16,6 +16,7 @@ use pyo3::types::PyBytes;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, TryLockError};
 use std::time::Duration;
+use wellhead::sql::Parameters;
 use wellhead::streams::driver;
 use wellhead::streams::ops::{BatchedFn, Functions, ProcessorOutput, batched};
 use wellhead::streams::plan::Kind;
@@ -133,9 +134,7 @@ pub fn _parse_expr(text: &str) -> PyResult<String> {
 pub fn _plan_sql(plan: &str, catalog: &str, text: &str, params: &str) -> PyResult<String> {
     log::install_subscriber();
     let run = |text: &str| wellhead::streams::sql::run_json(plan, catalog, text);
-    crate::session::parameters(params)
-        .and_then(|values| values.apply(text, run))
-        .map_err(|e| raise(&e))
+    parameters(params).and_then(|values| values.apply(text, run)).map_err(|e| raise(&e))
 }
 
 /// Applies the registry's properties to `url`, and returns the other properties.
@@ -484,4 +483,13 @@ impl TestDriver {
         let plan = Plan::from_json(plan).map_err(|e| raise(&e))?;
         self.with(py, |d| d.restart(&plan, functions))
     }
+}
+
+/// The values of a script's placeholders, as `wellhead/_parameters.py` encodes them.
+pub fn parameters(json: &str) -> Result<Parameters> {
+    Parameters::from_json(&serde_json::from_str(json).map_err(invalid_json)?)
+}
+
+pub fn invalid_json(e: serde_json::Error) -> Error {
+    Error::invalid_arg(e.to_string())
 }

@@ -35,15 +35,15 @@ def make_variable(name):
 
 
 def test_the_wheel_reuses_the_crates_of_the_command():
-    wheel = crates("--release -p wellhead-python --features postgres")
+    wheel = crates("--release -p wellhead-python --features sql")
     command = crates("--release " + make_variable("PACKAGES"))
     assert names(wheel - command) & names(command) == set()
-    assert "datafusion" in names(command) - names(wheel)
+    assert "datafusion" in names(command & wheel)
 
 
 def test_the_first_tier_is_a_part_of_the_test_build():
     first = crates(make_variable("WELLHEAD_FIRST_PACKAGES") + " --lib --tests")
-    # Only the Python module is compiled again, to add PostgreSQL's protocol.
+    # Only the Python module is compiled again, to add DataFusion and PostgreSQL's protocol.
     assert names(first - crates(make_variable("WELLHEAD_TEST_TARGETS"))) == {"_wellhead"}
     assert "pgwire" not in names(first)
     assert "wellhead_broker" in names(first) and "datafusion" not in names(first)

@@ -1,9 +1,7 @@
 //! The `wellhead` command: the subcommands of `wellhead-commands`, with DataFusion as the engine of
 //! one-off queries.
 
-pub use wellhead_commands::{
-    Engine, EngineFactory, ResultStream, console, load, set_engine_factory,
-};
+pub use wellhead_commands::{console, load};
 
 use std::ffi::OsString;
 

@@ -85,11 +85,9 @@ pub enum Command {
     },
     /// Diagnose this machine, a data directory, a configuration or a cluster
     Doctor(Doctor),
-    /// Run SQL on topics and files, at a prompt or from a script
-    #[command(after_long_help = include_str!("args/help/sql.txt"))]
-    Sql(Sql),
-    /// Connect to a data directory or a cluster, which stores what the statements create
-    Shell(crate::sql::Shell),
+    /// Run SQL on a data directory or a cluster, at a prompt or from a script
+    #[command(after_long_help = include_str!("args/help/shell.txt"))]
+    Shell(crate::shell::Shell),
     /// Serve a web console for any Kafka cluster
     #[command(after_long_help = include_str!("args/help/console.txt"))]
     Console(ConsoleArgs),
@@ -506,63 +504,6 @@ pub struct Consume {
     pub registry: Option<String>,
 }
 
-#[derive(Args, Debug, Default)]
-pub struct Sql {
-    /// Run these statements and exit; may be repeated
-    #[arg(
-        short = 'e',
-        short_alias = 'c',
-        long,
-        value_name = "STATEMENTS",
-        conflicts_with = "file"
-    )]
-    pub execute: Vec<String>,
-    /// Run the statements of a file; "-" reads standard input, as does a pipe
-    #[arg(short = 'f', long, value_name = "FILE")]
-    pub file: Option<PathBuf>,
-    /// The value of $NAME, or of the first ? if NAME is 1; may be repeated. It is text unless it is
-    /// JSON or has a type, as in zip:string=10115 or day:date=2024-03-31
-    #[arg(long, value_name = "NAME[:TYPE]=VALUE")]
-    pub param: Vec<String>,
-    /// Use the cluster's catalog: it stores streams, tables and sinks, and runs their queries
-    #[arg(long, conflicts_with_all = ["state_dir", "processing_guarantee", "replication_factor"])]
-    pub server: bool,
-    /// Show what the script would create, keep, migrate or rebuild, and change nothing
-    #[arg(long, conflicts_with = "keep_running")]
-    pub dry_run: bool,
-    /// Keep the continuous queries running until SIGINT or SIGTERM
-    #[arg(short = 'k', long)]
-    pub keep_running: bool,
-    /// Continue this query from its offsets with an edited statement; may be repeated. With "none",
-    /// an INSERT that resembles an earlier one is a new query
-    #[arg(long, value_name = "APPLICATION", conflicts_with = "server")]
-    pub resume: Vec<String>,
-    /// Memory for the sorts, groups and joins of a one-off query, such as 500MB or 2GiB [default:
-    /// $WELLHEAD_SQL_MEMORY_LIMIT, or part of what the machine or container allows]
-    #[arg(long, value_name = "SIZE")]
-    pub memory_limit: Option<String>,
-    /// Keep decoded topic data on this machine's disk, for faster one-off queries [default:
-    /// $WELLHEAD_SQL_CACHE, or off]
-    #[arg(long, value_name = "MODE", value_parser = ["on", "off"])]
-    pub cache: Option<String>,
-    /// Open this data directory, or attach to the process that has it, instead of --bootstrap
-    #[arg(long, value_name = "DIR", conflicts_with = "bootstrap")]
-    pub data: Option<PathBuf>,
-    /// Store state snapshots in this directory, for faster restarts [default: nowhere]
-    #[arg(long, value_name = "DIR")]
-    pub state_dir: Option<PathBuf>,
-    /// With exactly_once_v2, continuous queries write in transactions [default: at_least_once]
-    #[arg(long, value_name = "GUARANTEE", value_parser = ["at_least_once", "exactly_once_v2"])]
-    pub processing_guarantee: Option<String>,
-    /// The replication factor of new topics, changelogs included [default: the broker's
-    /// default.replication.factor]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..=32_767))]
-    pub replication_factor: Option<i32>,
-    /// The schema registry [default: $WELLHEAD_REGISTRY; with --data, the embedded one]
-    #[arg(short = 'r', long, value_name = "URL")]
-    pub registry: Option<String>,
-}
-
 #[derive(Subcommand, Debug)]
 pub enum Bench {
     /// Measure producer throughput
@@ -690,9 +631,9 @@ mod tests {
             "wellhead group reset g --to-earliest --execute",
             "wellhead group reset g --topic t:0,1 --shift-by -5",
             "wellhead group delete g",
-            "wellhead sql",
-            "wellhead sql -b h:1 --json -f q.sql -k",
-            "wellhead sql --data d -e SHOW -e DROP",
+            "wellhead shell",
+            "wellhead shell -b h:1 --json -f q.sql --memory-limit 1GB",
+            "wellhead shell ./d -c SHOW -c DROP",
             "wellhead bench produce --embedded",
             "wellhead bench latency -n 100 --durability page-cache",
             "wellhead serve --tls --sasl --listen 0.0.0.0:9092",
@@ -725,8 +666,8 @@ mod tests {
             "wellhead group reset g --to-latest --dry-run --execute",
             "wellhead bench produce --embedded --bootstrap h:1",
             "wellhead produce t -K : -k fixed",
-            "wellhead sql --data d -b h:1",
-            "wellhead sql -e x -f y",
+            "wellhead shell ./d -b h:1",
+            "wellhead shell -c x -f y",
         ] {
             assert!(parse(line).is_err(), "{line}");
         }
@@ -749,9 +690,9 @@ mod tests {
         let mut all = command();
         all.build();
         every(&all, "wellhead");
-        let Command::Sql(a) = read([
+        let Command::Shell(a) = read([
             "wellhead",
-            "sql",
+            "shell",
             "-e",
             "-- what there is\nSHOW TOPICS",
             "-e",
@@ -761,9 +702,9 @@ mod tests {
         .unwrap()
         .command
         else {
-            panic!("sql")
+            panic!("shell")
         };
-        assert_eq!(a.execute, ["-- what there is\nSHOW TOPICS", "--\n"]);
+        assert_eq!(a.command, ["-- what there is\nSHOW TOPICS", "--\n"]);
         let Command::Produce(a) = parse("wellhead produce t -K - -H -a=-b").unwrap().command else {
             panic!("produce")
         };

@@ -37,7 +37,7 @@ mod providers;
 mod restore;
 mod schemas;
 mod serve;
-mod sql;
+mod shell;
 mod stderr;
 mod stop;
 mod streams;
@@ -47,8 +47,6 @@ mod topic;
 mod txn;
 
 /// The hook for the engine of one-off queries.
-pub use sql::{Engine, EngineFactory, ResultStream, set_engine_factory};
-
 use args::{Cli, Command, LogFormat};
 use fail::CommandResult;
 use std::ffi::OsString;
@@ -110,7 +108,7 @@ fn log(command: &Command) {
             let filter = format!("{USAGE_WARNINGS},wellhead_console=info");
             return logging::start(LogFormat::Text, Some(&filter));
         }
-        Command::Sql(_) | Command::Shell(_) => {
+        Command::Shell(_) => {
             let filter = format!("{USAGE_WARNINGS},{STREAMS_WARNINGS}");
             return logging::start(LogFormat::Text, Some(&filter));
         }
@@ -161,8 +159,7 @@ fn dispatch(cli: Cli) -> CommandResult {
         Command::Group { command } => group::run(&global, command),
         Command::Txn { command } => txn::run(&global, command),
         Command::Streams { command } => streams::run(&global, command),
-        Command::Sql(a) => sql::run(&global, &a, sql::Reads::Session),
-        Command::Shell(a) => sql::shell::run(global, a),
+        Command::Shell(a) => shell::run(global, &a),
         Command::Bench { command } => bench::run(&global, command),
         Command::Completions { shell } => {
             // Into memory first: the generator panics when a closed pipe refuses it.

@@ -61,6 +61,8 @@ const ROUTES: &[(&str, Handler)] = &[
     ("queries", Read(queries::stored)),
     ("queries/applications", Read(queries::applications)),
     ("queries/progress", Read(queries::progress)),
+    ("query/pause", Write(queries::pause)),
+    ("query/resume", Write(queries::resume)),
     ("schemas", Read(schemas::subjects)),
     ("schema", Read(schemas::compare)),
     ("users", Read(security::users)),
@@ -69,7 +71,6 @@ const ROUTES: &[(&str, Handler)] = &[
     ("sql/run", Stream(sql::run)),
     ("sql/download", Download(sql::download)),
     ("sql/execute", WriteStream(sql::execute)),
-    ("sql/apply", Write(sql::apply)),
 ];
 
 #[derive(Clone, Copy)]

@@ -13,7 +13,6 @@ use crate::table::TopicTable;
 use datafusion::arrow::array::ArrayRef;
 use datafusion::arrow::datatypes::{DataType, SchemaRef};
 use datafusion::catalog::TableProvider;
-use datafusion::common::internal_err;
 use datafusion::datasource::empty::EmptyTable;
 use datafusion::execution::FunctionRegistry;
 use datafusion::execution::memory_pool::FairSpillPool;
@@ -132,10 +131,9 @@ impl Engine {
     }
 
     fn prepare(&self, query: &OneOffQuery, catalog: &Catalog) -> Result<(Program, SessionContext)> {
-        let (memory, tables) = (self.memory, Vec::new());
+        let memory = self.memory;
         let executor = &BuiltInFunctions(LazyLock::new(BuiltInFunctions::context));
-        let request = Request { query, catalog, tables, executor, memory, is_data_frame: false };
-        let program = Program::new(&request)?;
+        let program = Program::new(&Request { query, catalog, executor, memory })?;
         let context = self.context(&program).map_err(|e| user_error(&e, query, memory))?;
         Ok((program, context))
     }
@@ -161,7 +159,6 @@ impl Engine {
                 }
                 InputSource::Files(files) => Arc::new(FileTable { files, schema, warnings }),
                 InputSource::Parquet(paths) => Arc::new(parquet_table(&context, &paths, schema)?),
-                InputSource::Frame => return internal_err!("no data frame was passed"),
             };
             context.register_table(&input.table, table)?;
         }

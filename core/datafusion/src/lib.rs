@@ -1,5 +1,5 @@
 //! The built-in executor of one-off queries: runs a `wellhead_query::Program` in DataFusion. No
-//! other crate uses DataFusion, so the wheel and the first tier of tests do not build it.
+//! other crate uses DataFusion, so `make quick` and the first tier of tests do not build it.
 
 mod batches;
 mod engine;

@@ -1,11 +1,10 @@
 //! Adapts the built-in DataFusion to the interface of SQL sessions.
 
 use std::sync::Arc;
-use std::time::Duration;
 use wellhead_base::Result;
 use wellhead_query::cache::ScanCache;
 use wellhead_query::output::SqlType;
-use wellhead_session::{Engine, ResultStream};
+use wellhead_session::{Engine, EngineOptions, ResultStream};
 use wellhead_streams::Schema;
 use wellhead_streams::array::ArrayRef;
 use wellhead_streams::sql::memory::MemoryLimit;
@@ -13,53 +12,29 @@ use wellhead_streams::sql::{Catalog, OneOffQuery};
 
 /// Makes it the engine of all sessions in this process.
 pub fn register() {
-    wellhead_session::set_engine_factory(Box::new(|client, timeout| {
-        Ok(Some(Box::new(DataFusion { client: client.to_vec(), timeout, ..Default::default() })))
-    }));
+    wellhead_session::set_engine_factory(|options| start(options).map(Some));
 }
 
-#[derive(Default)]
-struct DataFusion {
-    client: Vec<(String, String)>,
-    timeout: Duration,
-    memory_bytes: Option<usize>,
-    cache: Option<bool>,
-    engine: Option<crate::Engine>,
+/// Each engine has its own threads, so a forked child can start one.
+pub fn start(options: &EngineOptions<'_>) -> Result<Box<dyn Engine>> {
+    let &EngineOptions { client, timeout, memory_limit, cache } = options;
+    let bytes = memory_limit.map_or_else(MemoryLimit::detect, Ok)?.bytes();
+    let engine = crate::Engine::with_memory_limit(client, timeout, bytes)?;
+    Ok(Box::new(DataFusion(engine.with_cache(ScanCache::detect(cache, client)?))))
 }
 
-impl DataFusion {
-    fn engine(&self) -> &crate::Engine {
-        self.engine.as_ref().expect("`start` precedes the first query")
-    }
-}
+struct DataFusion(crate::Engine);
 
 impl Engine for DataFusion {
-    fn set_memory_limit(&mut self, bytes: usize) -> Result<()> {
-        self.memory_bytes = Some(bytes);
-        Ok(())
-    }
-    fn set_cache(&mut self, enabled: bool) {
-        self.cache = Some(enabled);
-    }
-    fn start(&mut self) -> Result<()> {
-        let bytes = match self.memory_bytes {
-            Some(bytes) => bytes,
-            None => MemoryLimit::detect()?.bytes(),
-        };
-        let engine = crate::Engine::with_memory_limit(&self.client, self.timeout, bytes)?
-            .with_cache(ScanCache::detect(self.cache, &self.client)?);
-        self.engine = Some(engine);
-        Ok(())
-    }
     fn explain(&self, q: &OneOffQuery, catalog: &Catalog) -> Result<String> {
-        self.engine().explain(q, catalog)
+        self.0.explain(q, catalog)
     }
     fn execute<'a>(
         &'a self,
         q: &'a OneOffQuery,
         catalog: &Catalog,
     ) -> Result<Box<dyn ResultStream + 'a>> {
-        Ok(Box::new(RunningQuery(self.engine().execute(q, catalog)?, q)))
+        Ok(Box::new(RunningQuery(self.0.execute(q, catalog)?, q)))
     }
 }
 

@@ -36,4 +36,3 @@ pub use catalog::PREFIX;
 #[doc(hidden)]
 pub use server::QueryServer;
 pub use wellhead_session::stored::{Client, StatementResult};
-pub use wellhead_streams::sql::stored::{ScriptStatement, parse_script};

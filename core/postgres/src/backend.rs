@@ -16,7 +16,7 @@ use std::time::Duration;
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::{ClientAccess, Identity};
 use wellhead_session::{
-    Connection, Namespace, Parameters, RowSink, Scope, Session, SessionOptions, sandbox,
+    Connection, Namespace, Parameters, RowSink, Scope, SessionOptions, sandbox,
 };
 use wellhead_sql::syntax::{Action, NewRows, Parsed, Statement};
 
@@ -82,7 +82,7 @@ impl Backend {
         options.keeps_physical = true;
 
         Ok(Backend {
-            connection: Connection::with_session(Session::new(names, options)),
+            connection: Connection::with_options(names, options),
             _access: access,
             bulk_writes,
             settings,
@@ -93,6 +93,12 @@ impl Backend {
             has_new_settings: false,
             has_changed: false,
         })
+    }
+
+    pub fn discard_temporaries(&mut self) {
+        let declared = &mut self.connection.names_mut().declared;
+        let names: Vec<_> = declared.entries().map(|entry| entry.name.clone()).collect();
+        names.iter().for_each(|name| declared.forget(name));
     }
 
     pub fn apply_settings(&mut self) {
@@ -195,7 +201,9 @@ impl Backend {
         following: &[&str],
         writer: &mut RowWriter<'_>,
     ) -> SqlResult<Effect> {
-        self.check_may_write()?;
+        if !matches!(parsed.statement, Statement::Temporary(_)) || self.transaction.is_open() {
+            self.check_may_write()?;
+        }
         let (mut script, is_edit) =
             (vec![parsed.clone()], matches!(parsed.statement, Statement::Replace(_)));
         for text in following.iter().take_while(|_| is_edit) {

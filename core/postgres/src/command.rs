@@ -325,8 +325,9 @@ fn setting_name(t: &mut Tokens<'_>) -> SqlResult<String> {
 
 /// The first word, and for DDL the kind of its object.
 fn tag_of(t: &Tokens<'_>) -> String {
-    let words = t.all.iter().take(5).map(|(_, bytes)| t.text[bytes.clone()].to_uppercase());
-    let words: Vec<_> = words.filter(|word| !["OR", "REPLACE"].contains(&word.as_str())).collect();
+    let words = t.all.iter().take(6).map(|(_, bytes)| t.text[bytes.clone()].to_uppercase());
+    let is_modifier = |word: &String| ["OR", "REPLACE", "TEMP", "TEMPORARY"].contains(&&**word);
+    let words: Vec<_> = words.filter(|word| !is_modifier(word)).collect();
     let count = match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["TRUNCATE", ..] => return "TRUNCATE TABLE".to_owned(),
         ["CREATE" | "DROP" | "ALTER", "MATERIALIZED" | "GLOBAL", _, ..] => 3,

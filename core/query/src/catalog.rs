@@ -1,4 +1,4 @@
-//! Extends the binder's catalog with files, the caller's tables and DataFusion's functions.
+//! Extends the binder's catalog with files and DataFusion's functions.
 
 use crate::Request;
 use crate::input::Table;
@@ -64,19 +64,15 @@ impl<'a> QueryCatalog<'a> {
 
 impl Catalog for QueryCatalog<'_> {
     fn relation(&self, name: &str, options: &TableOptions) -> Result<Relation> {
+        if !self.is_file(name) {
+            return self.declared(name, options);
+        }
         let key = (name.to_owned(), options.clone());
-        let passed = self.request.tables.iter().find(|(passed, _)| passed == name);
-        let table = match passed {
-            Some((_, table)) => table.clone(),
-            None if self.is_file(name) => {
-                let open = self.resolved().get(&key).cloned();
-                let is_in_utc = self.request.query.is_in_utc();
-                let table =
-                    open.map_or_else(|| Table::open(name, options, is_in_utc, &self.warnings), Ok)?;
-                if self.uses_microseconds { table.with_microseconds() } else { table }
-            }
-            None => return self.declared(name, options),
-        };
+        let (open, is_in_utc) =
+            (self.resolved().get(&key).cloned(), self.request.query.is_in_utc());
+        let table =
+            open.map_or_else(|| Table::open(name, options, is_in_utc, &self.warnings), Ok)?;
+        let table = if self.uses_microseconds { table.with_microseconds() } else { table };
         let relation = table.relation(name);
         self.resolved().insert(key, table);
         Ok(relation)

@@ -4,7 +4,7 @@ use crate::Cancellation;
 use crate::executor::{Executor, SETTINGS};
 use crate::export::Export;
 use crate::function::Function;
-use crate::input::{Input, Table};
+use crate::input::Input;
 use crate::limits::MemoryLimit;
 use crate::output::Output;
 use crate::warnings::QueryWarnings;
@@ -14,12 +14,8 @@ use wellhead_streams::sql::{Catalog, OneOffQuery};
 pub struct Request<'a> {
     pub query: &'a OneOffQuery,
     pub catalog: &'a Catalog,
-    /// The caller's own tables, by their names in FROM.
-    pub tables: Vec<(String, Table)>,
     pub executor: &'a dyn Executor,
     pub memory: MemoryLimit,
-    /// The user gets the executor's Arrow columns as they are, instead of through [`Output`].
-    pub is_data_frame: bool,
 }
 
 pub struct Program {

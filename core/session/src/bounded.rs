@@ -1,7 +1,7 @@
-//! Runs one-off queries on the streams engine, where DataFusion is not installed. It gives the same
-//! rows, or an error that names what to install.
+//! Runs one-off queries on the streams engine, in a build without DataFusion. It gives the same
+//! rows, or an error that names the builds that have it.
 
-use crate::engine::{Engine, MissingEngine, ResultStream};
+use crate::engine::{Engine, MISSING_ENGINE, ResultStream};
 use sqlparser::ast;
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,7 +49,7 @@ impl Engine for StreamsEngine {
         let input = self.open(&plan)?;
         let has_budget = self.properties.iter().any(|(name, _)| name == "state.max.bytes");
         let warning = (self.has_memory_limit && !has_budget)
-            .then(|| format!("--memory-limit has no effect without {MissingEngine}"));
+            .then(|| format!("a memory limit has no effect without {MISSING_ENGINE}"));
         let warnings = plan.warnings.iter().cloned().chain(warning).collect();
         Ok(Box::new(BoundedRows {
             plan,
@@ -80,7 +80,7 @@ impl StreamsEngine {
 }
 
 fn plan(query: &OneOffQuery, catalog: &Catalog) -> Result<BoundedPlan> {
-    let needs = |what: &str| Error::invalid_arg(format!("{what} needs {MissingEngine}"));
+    let needs = |what: &str| Error::invalid_arg(format!("{what} needs {MISSING_ENGINE}"));
     if matches!(*query.tree, ast::Statement::Copy { .. }) {
         return Err(needs("COPY"));
     }
@@ -89,9 +89,9 @@ fn plan(query: &OneOffQuery, catalog: &Catalog) -> Result<BoundedPlan> {
     }
     catalog.plan_bounded(query, SystemClock::default().wall_ms()).map_err(|e| {
         if e.code == Code::NOT_IMPLEMENTED {
-            e.wrapped(Code::INVALID_ARG, format!("{e}. This query needs {MissingEngine}"))
+            e.wrapped(Code::INVALID_ARG, format!("{e}. This query needs {MISSING_ENGINE}"))
         } else if e.typed_cause() == Some(Cause::UnknownFunction) {
-            e.reworded(format!("{e}. More functions come with {MissingEngine}"))
+            e.reworded(format!("{e}. More functions come with {MISSING_ENGINE}"))
         } else {
             e
         }
@@ -143,7 +143,7 @@ impl BoundedRows {
         // DataFusion keeps late rows, and those whose event time is null or before 1970.
         match self.dropped.dropped_by_time() {
             Some(late) => {
-                Err(Error::invalid_arg(format!("{late}. This query needs {MissingEngine}")))
+                Err(Error::invalid_arg(format!("{late}. This query needs {MISSING_ENGINE}")))
             }
             None => Ok(rows.map(|rows| (rows, is_whole))),
         }
@@ -192,7 +192,7 @@ impl ResultStream for BoundedRows {
         let Some((rows, is_last)) = self.read(keep_waiting)? else { return Ok(None) };
         if let Some(violation) = self.dropped.cardinality_violation() {
             return Err(Error::invalid_arg(format!(
-                "the query has {}. If only an intermediate result has them, it needs {MissingEngine}",
+                "the query has {}. If only an intermediate result has them, it needs {MISSING_ENGINE}",
                 violation.first.reason
             )));
         }

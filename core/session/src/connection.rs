@@ -1,4 +1,4 @@
-//! A connection: the session that runs every statement, with every name in the cluster's catalog.
+//! A connection runs every statement. What it creates is stored, unless it is TEMPORARY.
 //! Its dialect is `postgres`, until SET changes it.
 //!
 //! A one-off query first waits for the stored queries that feed it, and fails if one is stopped. A
@@ -11,6 +11,7 @@ use crate::guard::RowBudget;
 use crate::information_schema;
 use crate::lookups::PreparedLookups;
 use crate::namespace::Namespace;
+use crate::origin::Origin;
 use crate::parameters::{Parameters, Template};
 use crate::push::PushQuery;
 use crate::session::{Session, SessionOptions};
@@ -28,6 +29,7 @@ use wellhead_sql::syntax::{Action, NewRows, Parsed, Show, Statement};
 use wellhead_sql::{Postgres, clause_of};
 use wellhead_streams::expr::{Bound, col};
 use wellhead_streams::logical::SqlType;
+use wellhead_streams::sql::Catalog;
 use wellhead_streams::{Chunk, Schema, Type};
 
 /// Counts the changes of the whole process, because a pool may read on another connection than it
@@ -46,21 +48,54 @@ pub struct Connection {
     lookups: PreparedLookups,
     /// None after `SET dialect = classic`.
     dialect: Option<Postgres>,
+    /// Counts the statements that have changed its [`Settings`].
+    revision: u64,
     stores: KeyedStores,
 }
+
+/// What SET and CREATE TEMPORARY have left on a connection.
+#[derive(Clone)]
+pub struct Settings {
+    /// It is higher in the later settings of a connection.
+    pub revision: u64,
+    dialect: Option<Postgres>,
+    declared: Catalog,
+}
+
+/// Receives one batch of a result, with its types.
+type EachPart<'a> = dyn FnMut(Output) -> Result<()> + 'a;
 
 impl Connection {
     /// Takes the properties of a client and of a schema registry. `timeout` limits each request.
     /// Results have physical values.
     pub fn new(properties: &[(String, String)], timeout: Duration) -> Result<Connection> {
         let options = SessionOptions { keeps_physical: true, ..SessionOptions::default() };
-        Ok(Connection::with_session(Session::new(Namespace::new(properties, timeout)?, options)))
+        Ok(Connection::with_options(Namespace::new(properties, timeout)?, options))
     }
 
-    pub fn with_session(session: Session) -> Connection {
-        let (dialect, stores) = (Some(Postgres::default()), KeyedStores::default());
-        let (current_tables, lookups) = Default::default();
-        Connection { session, current_tables, lookups, dialect, stores }
+    pub fn with_options(names: Namespace, options: SessionOptions) -> Connection {
+        let (session, dialect) = (Session::new(names, options), Some(Postgres::default()));
+        let (current_tables, lookups, revision, stores) = Default::default();
+        Connection { session, current_tables, lookups, dialect, revision, stores }
+    }
+
+    /// A connection with the same clients and settings, whose statements do not wait for this one.
+    #[must_use]
+    pub fn duplicate(&self) -> Connection {
+        let copy = Connection::with_options(self.names().clone(), self.session.options.clone());
+        Connection { dialect: self.dialect.clone(), ..copy }
+    }
+
+    pub fn settings(&self) -> Settings {
+        let (dialect, declared) = (self.dialect.clone(), self.names().declared.clone());
+        Settings { revision: self.revision, dialect, declared }
+    }
+
+    /// Continues with the settings of another connection to the same cluster.
+    pub fn restore(&mut self, Settings { revision, dialect, mut declared }: Settings) {
+        declared.registry.clone_from(&self.names().declared.registry);
+        (self.revision, self.dialect) = (revision, dialect);
+        self.names_mut().declared = declared;
     }
 
     pub fn parse(&self, script: &str) -> Result<Vec<Parsed>> {
@@ -86,19 +121,72 @@ impl Connection {
         }
         parameters.for_connection().apply(script, |bound| {
             let statements = self.parse(bound)?;
-            if let Some(live) = statements.iter().find(|s| is_continuous(s)) {
-                let why = "a query with EMIT does not end: remove EMIT, or subscribe to the query";
-                return Err(live.position.annotate(&Error::invalid_arg(why)));
-            }
-
-            let mut result = Output::default();
-            for at in 0..statements.len() {
-                result = followed_by(result, self.statement(&statements, at, keep_waiting)?);
-            }
+            let result = self.statements(&statements, keep_waiting)?;
             if let [one] = &statements[..] {
                 self.remember_lookup(script, parameters, one);
             }
             Ok(result)
+        })
+    }
+
+    fn statements(
+        &mut self,
+        script: &[Parsed],
+        keep_waiting: &mut dyn FnMut() -> bool,
+    ) -> Result<Output> {
+        check_all_end(script)?;
+        let mut result = Output::default();
+        for at in 0..script.len() {
+            result = followed_by(result, self.statement(script, at, keep_waiting)?);
+        }
+        Ok(result)
+    }
+
+    /// Runs one query, and passes each batch of its rows on instead of keeping it. The first may be
+    /// empty. The result has the row count and the warnings.
+    pub fn stream(
+        &mut self,
+        query: &str,
+        parameters: &Parameters,
+        keep_waiting: &mut dyn FnMut() -> bool,
+        each: &mut EachPart<'_>,
+    ) -> Result<Output> {
+        parameters.for_connection().apply(query, |bound| {
+            let statements = self.parse(bound)?;
+            check_all_end(&statements)?;
+            match &statements[..] {
+                [query] if query.statement.is_read() => {
+                    let collector = Collector::new(&self.session, keep_waiting);
+                    let each = &mut |part| each(part);
+                    self.collect_in(query, Collector { each: Some(each), ..collector })
+                }
+                _ => Err(Error::invalid_arg("only a single query can be streamed")),
+            }
+        })
+    }
+
+    /// Runs a script that ends with a query with EMIT, and returns that query. It runs nothing of
+    /// any other script.
+    pub fn follow(
+        &mut self,
+        script: &str,
+        parameters: &Parameters,
+        keep_waiting: &mut dyn FnMut() -> bool,
+    ) -> Result<Option<PushQuery>> {
+        parameters.for_connection().apply(script, |bound| {
+            let statements = self.parse(bound)?;
+            let [earlier @ .., last @ Parsed { statement: Statement::Select(select), .. }] =
+                &statements[..]
+            else {
+                return Ok(None);
+            };
+            let warnings = self.statements(earlier, keep_waiting)?.warnings;
+
+            let scope = self.session.resolve(last)?;
+            let opened = self.session.open(select, &scope.catalog);
+            let mut opened = opened.map_err(|e| last.position.annotate(&e))?;
+            opened.add_warnings([warnings, scope.warnings].concat());
+            Ok(Some(opened))
         })
     }
 
@@ -218,6 +306,7 @@ impl Connection {
 
     /// Runs a statement that [`Statement::is_read`].
     pub fn read(&mut self, parsed: &Parsed, sink: &mut dyn RowSink) -> Result<()> {
+        self.names().check_only_reads_temporaries(&parsed.statement)?;
         let (client, timeout) = (&self.session.names.client, self.session.names.topics.timeout);
         let (lookup, changes) = (key_lookup(parsed), CHANGES.load(SeqCst));
         if let Some(found) = lookup.as_ref().and_then(|l| self.current_lookup(l, timeout)) {
@@ -233,8 +322,8 @@ impl Connection {
         };
         let scope = self.session.resolve_with(parsed, &mut await_writers)?;
 
-        // A topic of the same name may hide the cluster's table.
-        let is_stored = scope.relations.iter().all(|relation| relation.schema.is_none());
+        // A topic or a temporary declaration may hide the cluster's table.
+        let is_stored = scope.relations.iter().all(|relation| relation.origin == Origin::Cluster);
         let is_current = scope.warnings.iter().all(|text| is_incomplete(text));
         if let Some(lookup) = lookup.filter(|_| is_stored && is_current)
             && let Some(found) = client.try_lookup(&lookup, true, timeout)
@@ -274,6 +363,15 @@ impl Connection {
         &self.session.names
     }
 
+    /// For changes to the temporary declarations.
+    #[doc(hidden)]
+    pub fn names_mut(&mut self) -> &mut Namespace {
+        // A lookup must not pass a declaration that hides its table.
+        self.current_tables.clear();
+        self.revision += 1;
+        &mut self.session.names
+    }
+
     pub(crate) fn keyed_store(&mut self, topic: &str) -> Result<EventStore> {
         let topics = &self.session.names.topics;
         self.stores.get(&topics.admin, topic, topics.timeout)
@@ -290,15 +388,29 @@ impl Connection {
             return Err(interrupted());
         }
         let (parsed, names) = (&script[at], &self.session.names);
+        let positioned = |e: Error| parsed.position.annotate(&e);
+        names.check_only_reads_temporaries(&parsed.statement).map_err(positioned)?;
+
         match &parsed.statement {
             Statement::Set(dialect) => {
                 self.dialect.clone_from(dialect);
+                self.revision += 1;
                 Ok(Output::default())
+            }
+            Statement::Temporary(create) => {
+                let is_postgres = self.dialect.is_some();
+                self.names_mut().declare(create, is_postgres).map_err(positioned)
+            }
+            Statement::Drop { kind, name, delete_topic, .. }
+            | Statement::DropWithData { kind, name, delete_topic, .. }
+                if names.is_temporary(name) =>
+            {
+                self.names_mut().drop_temporary(*kind, name, *delete_topic).map_err(positioned)
             }
             Statement::Change(change) => {
                 let execution =
                     Execution { connection: self, change, keep_waiting, warnings: Vec::new() };
-                execution.run().map_err(|e| parsed.position.annotate(&e))
+                execution.run().map_err(positioned)
             }
             read if read.is_read() => self.collect(parsed, keep_waiting),
             stored => {
@@ -312,7 +424,10 @@ impl Connection {
         parsed: &Parsed,
         keep_waiting: &mut dyn FnMut() -> bool,
     ) -> Result<Output> {
-        let mut collector = Collector::new(&self.session, keep_waiting);
+        self.collect_in(parsed, Collector::new(&self.session, keep_waiting))
+    }
+
+    fn collect_in(&mut self, parsed: &Parsed, mut collector: Collector<'_, '_>) -> Result<Output> {
         self.read(parsed, &mut collector)?;
         let Collector { mut output, is_cut: false, .. } = collector else {
             return Err(interrupted());
@@ -329,8 +444,12 @@ pub(crate) fn interrupted() -> Error {
     Error::new(Code::INTR, "the statement was interrupted")
 }
 
-fn is_continuous(parsed: &Parsed) -> bool {
-    matches!(parsed.statement, Statement::Select(_))
+fn check_all_end(script: &[Parsed]) -> Result<()> {
+    let live = script.iter().find(|parsed| matches!(parsed.statement, Statement::Select(_)));
+    live.map_or(Ok(()), |live| {
+        let why = "a query with EMIT does not end: remove EMIT, or subscribe to the query";
+        Err(live.position.annotate(&Error::invalid_arg(why)))
+    })
 }
 
 fn one_change(statements: Vec<Parsed>) -> Result<Parsed> {
@@ -363,14 +482,15 @@ fn merge_rows(first: &mut Parsed, mut next: Parsed) -> Option<Parsed> {
     None
 }
 
-fn of_change(statement: &Statement, StatementResult { message, .. }: StatementResult) -> Output {
+fn of_change(statement: &Statement, result: StatementResult) -> Output {
+    let StatementResult { message, is_notable, .. } = result;
     let warnings = message.lines().filter_map(warning_of).map(str::to_owned).collect();
     let lines: Vec<_> = message.lines().filter(|line| warning_of(line).is_none()).collect();
     let row_count = match statement {
         Statement::Values { rows, .. } => Some(rows.len() as u64),
         _ => None,
     };
-    Output { message: lines.join("\n"), warnings, row_count, ..Output::default() }
+    Output { message: lines.join("\n"), warnings, row_count, is_notable, ..Output::default() }
 }
 
 fn followed_by(earlier: Output, last: Output) -> Output {
@@ -414,24 +534,31 @@ fn with_physical_rows(mut output: Output) -> Result<Output> {
 }
 
 /// Collects a result, and remembers whether the caller has cut it short.
-struct Collector<'a> {
+struct Collector<'a, 'e> {
     output: Output,
+    /// Gets the rows, which the output then only counts.
+    each: Option<&'e mut EachPart<'e>>,
     keep_waiting: &'a mut dyn FnMut() -> bool,
     is_cut: bool,
     budget: RowBudget,
 }
 
-impl<'a> Collector<'a> {
-    fn new(session: &Session, keep_waiting: &'a mut dyn FnMut() -> bool) -> Collector<'a> {
+impl<'a> Collector<'a, '_> {
+    fn new(session: &Session, keep_waiting: &'a mut dyn FnMut() -> bool) -> Self {
         let budget = RowBudget::new(session.options.memory_limit);
-        Collector { output: Output::default(), keep_waiting, is_cut: false, budget }
+        Collector { output: Output::default(), each: None, keep_waiting, is_cut: false, budget }
     }
 }
 
-impl RowSink for Collector<'_> {
+impl RowSink for Collector<'_, '_> {
     fn rows(&mut self, chunk: &Chunk) -> Result<()> {
-        self.budget.charge(chunk)?;
-        self.output.rows(chunk)
+        let Some(each) = &mut self.each else {
+            self.budget.charge(chunk)?;
+            return self.output.rows(chunk);
+        };
+        *self.output.row_count.get_or_insert(0) += chunk.len() as u64;
+        let (chunks, types) = (vec![chunk.clone()], self.output.types.clone());
+        each(with_physical_rows(Output { chunks, types, ..Output::default() })?)
     }
 
     fn message(&mut self, text: String) -> Result<()> {

@@ -1,10 +1,8 @@
 //! The interface of the engine for one-off queries, which is optional.
 
-use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use wellhead_base::{Error, Result};
+use wellhead_base::Result;
 use wellhead_streams::Schema;
 use wellhead_streams::array::ArrayRef;
 use wellhead_streams::logical::SqlType;
@@ -13,16 +11,6 @@ use wellhead_streams::sql::{Catalog, OneOffQuery};
 
 /// An engine for one-off queries.
 pub trait Engine: Send {
-    /// Receives `--memory-limit`, before the first query.
-    fn set_memory_limit(&mut self, _bytes: usize) -> Result<()> {
-        Err(Error::invalid_arg("this SQL engine does not support --memory-limit"))
-    }
-    /// Receives `--cache`, before the first query.
-    fn set_cache(&mut self, _enabled: bool) {}
-    /// Called once, after the options above and before the first query.
-    fn start(&mut self) -> Result<()> {
-        Ok(())
-    }
     /// The query plan as text.
     fn explain(&self, q: &OneOffQuery, catalog: &Catalog) -> Result<String>;
     /// Starts a query. `catalog` declares the topics' columns.
@@ -56,55 +44,32 @@ pub trait ResultStream {
         None
     }
 }
-/// Creates an engine from client properties; `None` if no engine is installed.
-pub type EngineFactory =
-    dyn Fn(&[(String, String)], Duration) -> Result<Option<Box<dyn Engine>>> + Send + Sync;
 
-static ENGINE_FACTORY: OnceLock<Box<EngineFactory>> = OnceLock::new();
-
-/// Sets the engine: the binary passes its built-in DataFusion, and the Python package its optional
-/// one. Only the first call has an effect.
-pub fn set_engine_factory(maker: Box<EngineFactory>) {
-    let _ = ENGINE_FACTORY.set(maker);
+/// What an engine starts with.
+pub struct EngineOptions<'a> {
+    /// The properties of its clients.
+    pub client: &'a [(String, String)],
+    pub timeout: Duration,
+    /// None leaves these two to the environment.
+    pub memory_limit: Option<MemoryLimit>,
+    pub cache: Option<bool>,
 }
 
-static IS_LOST_IN_FORK: AtomicBool = AtomicBool::new(false);
+/// Starts an engine. None leaves the queries to the streams engine.
+pub type EngineFactory = fn(&EngineOptions<'_>) -> Result<Option<Box<dyn Engine>>>;
 
-/// For a factory that returns None because a fork has left its engine without threads.
-#[doc(hidden)]
-pub fn note_engine_lost_in_fork() {
-    IS_LOST_IN_FORK.store(true, Relaxed);
+static ENGINE_FACTORY: OnceLock<EngineFactory> = OnceLock::new();
+
+/// A build that has DataFusion calls it at its start. Only the first call has an effect.
+pub fn set_engine_factory(factory: EngineFactory) {
+    let _ = ENGINE_FACTORY.set(factory);
 }
 
 /// Names the engine in an error, with the way to get it.
-pub struct MissingEngine;
+pub const MISSING_ENGINE: &str = "DataFusion, which this build lacks: use the wheel or the \
+                                  standalone command, `make quick SQL=1`, or Rust's feature `sql`";
 
-impl fmt::Display for MissingEngine {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if IS_LOST_IN_FORK.load(Relaxed) {
-            "DataFusion, which the parent process has used before a fork: run no query before the \
-             fork, or start child processes with the 'spawn' method"
-        } else {
-            "DataFusion: `pip install wellhead[sql]`, or Rust's feature `sql`"
-        })
-    }
-}
-
-/// None if no engine is installed.
-pub fn start(
-    client: &[(String, String)],
-    timeout: Duration,
-    memory: Option<MemoryLimit>,
-    cache: Option<bool>,
-) -> Result<Option<Box<dyn Engine>>> {
-    let Some(factory) = ENGINE_FACTORY.get() else { return Ok(None) };
-    let Some(mut engine) = factory(client, timeout)? else { return Ok(None) };
-    if let Some(memory) = memory {
-        engine.set_memory_limit(memory.bytes())?;
-    }
-    if let Some(enabled) = cache {
-        engine.set_cache(enabled);
-    }
-    engine.start()?;
-    Ok(Some(engine))
+/// None in a build without DataFusion.
+pub fn start(options: &EngineOptions<'_>) -> Result<Option<Box<dyn Engine>>> {
+    ENGINE_FACTORY.get().map_or(Ok(None), |factory| factory(options))
 }

@@ -77,8 +77,12 @@ pub(crate) fn definition(name: &str, catalog: &Catalog, topics: &Topics) -> Resu
 
 /// The rows of SHOW TABLES: everything that a query can read by a known schema.
 pub(crate) fn tables(names: &Namespace) -> Result<Vec<(String, String)>> {
-    let all = list(&names.cluster_catalog()?, &names.topics)?.into_iter();
-    let mut rows: Vec<_> = all.map(|table| (table.name, table.what.to_owned())).collect();
+    let mut all = list(&names.cluster_catalog()?, &names.topics)?;
+    all.retain(|table| !names.is_temporary(&table.name));
+    let mut rows: Vec<_> = all.into_iter().map(|t| (t.name, t.what.to_owned())).collect();
+    for name in names.declared.entries().map(|entry| &entry.name) {
+        rows.push((name.clone(), format!("temporary {}", kind_of(&names.declared, name)?)));
+    }
     rows.sort();
     Ok(rows)
 }
@@ -146,12 +150,7 @@ pub(crate) fn declared_columns(catalog: &Catalog, name: &str) -> Result<Vec<List
 pub fn list(catalog: &Catalog, topics: &Topics) -> Result<Vec<Listed>> {
     let mut all = Vec::new();
     for name in catalog.entries().map(|entry| &entry.name) {
-        let what = match catalog.find(name)?.1 {
-            _ if catalog.definition_of(name).is_some_and(|d| d.is_view) => "view",
-            _ if catalog.is_query_result(name) => "materialized view",
-            Kind::Stream if !catalog.is_materialized_view(name) => "stream",
-            _ => "table",
-        };
+        let what = kind_of(catalog, name)?;
         let (columns, key) = (declared_columns(catalog, name)?, primary_key(catalog, name)?);
         let checks = constraints(catalog, name)?.checks.into_iter().map(|(text, _)| text).collect();
         all.push(Listed { name: name.clone(), what, columns, key, checks });
@@ -170,4 +169,13 @@ pub fn list(catalog: &Catalog, topics: &Topics) -> Result<Vec<Listed>> {
         }
     }
     Ok(all)
+}
+
+fn kind_of(catalog: &Catalog, name: &str) -> Result<&'static str> {
+    Ok(match catalog.find(name)?.1 {
+        _ if catalog.definition_of(name).is_some_and(|d| d.is_view) => "view",
+        _ if catalog.is_query_result(name) => "materialized view",
+        Kind::Stream if !catalog.is_materialized_view(name) => "stream",
+        _ => "table",
+    })
 }

@@ -7,16 +7,17 @@
 //! | `namespace`, `scope` | the order in which names resolve; the names of one statement |
 //! | `topics`, `sample`, `origin` | the schema of a topic without a declaration |
 //! | `captured` | the columns of a declaration in Debezium's JSON that lists none |
-//! | `session`, `sink` | running a statement, and receiving its result |
-//! | `connection`, `address` | the session that changes the cluster, and reads its own writes |
+//! | `connection`, `address` | running any statement, and reading its own writes |
+//! | `session`, `sink` | running a statement that changes nothing, and receiving its result |
+//! | `temporary` | the declarations that only one connection knows |
 //! | `describe` | the types of a statement's parameters and columns |
 //! | `guard`, `sandbox` | restrictions for the SQL of other users |
 //! | `engine`, `bounded` | one-off queries, with DataFusion and without it |
 //! | `push`, `deletions` | queries with EMIT; records that their sources lose meanwhile |
-//! | `table_retention` | the retention of the tables that a script declares or reads |
+//! | `table_retention` | warnings about tables that lose rows to retention |
 //! | `stored` | the client of the cluster's catalog |
-//! | `identity` | which query a statement repeats or edits |
-//! | `compat` | the released syntax tree, and what released servers report only as text |
+//! | `identity` | which stored query a statement repeats or edits |
+//! | `compat` | what released servers report only as text |
 //!
 //! Only what the crate `wellhead` exports is a stable interface.
 
@@ -24,7 +25,7 @@ mod address;
 mod bounded;
 mod captured;
 mod change;
-pub mod compat;
+mod compat;
 mod connection;
 mod deletions;
 mod describe;
@@ -44,27 +45,24 @@ mod session;
 mod sink;
 pub mod stored;
 mod table_retention;
+mod temporary;
 mod tokens;
 mod topics;
 
 pub use address::bootstrap_servers;
-pub use connection::{Connection, note_change};
+pub use connection::{Connection, Settings, note_change};
 pub use describe::Description;
-pub use engine::{
-    Engine, EngineFactory, ResultStream, note_engine_lost_in_fork, set_engine_factory,
-};
+pub use engine::{Engine, EngineFactory, EngineOptions, ResultStream, set_engine_factory};
 pub use guard::{Admission, QueryGuard};
 pub use namespace::{Namespace, is_file};
 pub use origin::Origin;
 pub use parameters::{BoundScript, Parameter, Parameters};
 pub use push::PushQuery;
 pub use scope::{Relation, Resolver, Scope};
-pub use session::{Session, SessionOptions};
+pub use session::SessionOptions;
 pub use sink::{Output, RowSink};
 pub use stored::script::parse_script;
 pub use topics::Topics;
 
-/// The prefix of the groups and internal topics of the queries that `wellhead sql` runs itself.
-pub const LOCAL_PREFIX: &str = "wellhead-sql-";
 /// The prefix of the groups and transactional ids of `wellhead load`.
 pub const LOAD_PREFIX: &str = "wellhead-load-";

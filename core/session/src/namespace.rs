@@ -11,8 +11,7 @@ use wellhead_base::{Code, Result};
 use wellhead_client::Admin;
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams::registry;
-use wellhead_streams::sql::{Catalog, QueryResult};
-use wellhead_streams_sql::execute;
+use wellhead_streams::sql::Catalog;
 
 /// Waits for the queries that feed these topics, and returns the warnings for their reader.
 pub(crate) type AwaitWriters<'a> = dyn FnMut(&BTreeSet<String>) -> Result<Vec<String>> + 'a;
@@ -21,7 +20,7 @@ pub(crate) type AwaitWriters<'a> = dyn FnMut(&BTreeSet<String>) -> Result<Vec<St
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Namespace {
-    /// Its registry is that of the session.
+    /// The temporary declarations. Its registry is that of the session.
     pub declared: Catalog,
     pub topics: Topics,
     pub client: Arc<Client>,
@@ -59,7 +58,7 @@ impl Namespace {
         Ok(catalog)
     }
 
-    /// Resolves a statement's names, apart from the caller's own frames and files. Before a one-off
+    /// Resolves a statement's names, apart from the caller's own files. Before a one-off
     /// query, the stored queries that feed it catch up.
     pub fn resolve(
         &self,
@@ -106,33 +105,6 @@ impl Namespace {
         timeout: Duration,
     ) -> Result<StatementResult> {
         self.client.execute_parsed(script, at, timeout)
-    }
-
-    /// Whether a statement is a DROP that leaves the cluster as it is.
-    pub(crate) fn is_local_drop(&self, statement: &Statement) -> Result<bool> {
-        let Statement::Drop { name, if_exists, delete_topic: false, .. } = statement else {
-            return Ok(false);
-        };
-        Ok(self.declared.name_of(name).is_some()
-            || *if_exists && self.cluster_catalog()?.name_of(name).is_none())
-    }
-
-    /// Executes a declaration or its DROP, and returns its confirmation.
-    pub fn declare(&mut self, statement: &Statement) -> Result<String> {
-        let statement = &*self.topics.with_captured_columns(statement, false)?;
-        let mut scope = self.resolve(statement, &|_| false)?.complete()?;
-        let result = execute(&mut scope.catalog, statement)?.result;
-        self.adopt(scope);
-        Ok(if let QueryResult::Done(line) = result { line } else { String::new() })
-    }
-
-    /// Keeps what a statement has declared in its scope. Other names resolve again at each use.
-    pub fn adopt(&mut self, Scope { mut catalog, relations, .. }: Scope) {
-        for relation in relations.iter().filter(|relation| relation.origin != Origin::Declared) {
-            catalog.forget(&relation.name);
-        }
-        catalog.registry = self.declared.registry.take();
-        self.declared = catalog;
     }
 }
 

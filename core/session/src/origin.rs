@@ -15,7 +15,7 @@ pub enum Origin {
 impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Origin::Declared => f.write_str("declared in this session"),
+            Origin::Declared => f.write_str("temporary"),
             Origin::Cluster => f.write_str("defined in the cluster's catalog"),
             Origin::Stored => f.write_str("stored with the topic"),
             Origin::Registry => f.write_str("taken from the schema registry"),

@@ -56,5 +56,5 @@ fn is_select(tree: &ast::Statement) -> bool {
 }
 
 fn refused(what: &str) -> Error {
-    Error::invalid_arg(format!("{what} needs `wellhead sql`: this server opens no files or URLs"))
+    Error::invalid_arg(format!("{what} needs `wellhead shell`: this server opens no files or URLs"))
 }

@@ -31,7 +31,7 @@ pub struct Scope {
     /// The declarations, and what the statement needs besides.
     pub catalog: Catalog,
     pub relations: Vec<Relation>,
-    /// The names that the cluster does not know, each with its error. They may be files or frames.
+    /// The names that the cluster does not know, each with its error. They may be files.
     pub missing: Vec<(String, Error)>,
     pub warnings: Vec<String>,
 }
@@ -45,7 +45,7 @@ pub struct Resolver<'a> {
     usage: Usage,
     /// The sources of the stored query that the statement repeats.
     pub running: &'a [Source],
-    /// Whether a name is one of the caller's frames or files.
+    /// Whether a name is one of the caller's files.
     pub is_external: &'a dyn Fn(&str) -> bool,
 }
 

@@ -1,15 +1,13 @@
-//! Runs declarations, queries, SHOW, DESCRIBE and EXPLAIN.
+//! Runs queries, SHOW, DESCRIBE and EXPLAIN.
 
 use crate::bounded::StreamsEngine;
-use crate::engine::{self, Engine};
+use crate::engine::{self, Engine, EngineOptions};
 use crate::guard::{Admission, QueryGuard};
 use crate::namespace::{AwaitWriters, Namespace, is_file};
-use crate::parameters::Parameters;
 use crate::push::PushQuery;
 use crate::scope::Scope;
-use crate::sink::{Output, RowSink};
+use crate::sink::RowSink;
 use crate::stored::StatementResult;
-use crate::stored::script::parse_script;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_sql::syntax::{Parsed, Query, Statement};
@@ -22,15 +20,15 @@ use wellhead_streams_sql::{execute, one_off_query};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Runs SQL on a cluster's topics. It never changes the cluster, and its declarations end with it.
-pub struct Session {
+/// Runs SQL on a cluster's topics. It never changes the cluster.
+pub(crate) struct Session {
     pub names: Namespace,
     pub options: SessionOptions,
     /// Started by the first one-off query.
     engine: Option<Box<dyn Engine>>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 #[non_exhaustive]
 pub struct SessionOptions {
     pub memory_limit: Option<MemoryLimit>,
@@ -41,9 +39,6 @@ pub struct SessionOptions {
     pub bounds_push_queries: bool,
     /// Whether dates and intervals stay milliseconds, as in JSON records.
     pub keeps_physical: bool,
-    /// Whether a declaration replaces the session's earlier one, as in a notebook's cell.
-    #[doc(hidden)]
-    pub replaces_declarations: bool,
     #[doc(hidden)]
     pub guard: Option<QueryGuard>,
     #[doc(hidden)]
@@ -56,68 +51,6 @@ pub struct SessionOptions {
 impl Session {
     pub fn new(names: Namespace, options: SessionOptions) -> Session {
         Session { names, options, engine: None }
-    }
-
-    /// Runs a script, and returns the result of its last statement. Dates and times are text.
-    pub fn query(&mut self, script: &str, parameters: &Parameters) -> Result<Output> {
-        let mut output = Output::default();
-        self.execute(script, parameters, &mut output).map(|()| output)
-    }
-
-    /// Like [`Session::query`], but streams the result. Only the last statement may have rows. If
-    /// a statement fails, the script declares nothing.
-    pub fn execute(
-        &mut self,
-        script: &str,
-        parameters: &Parameters,
-        sink: &mut dyn RowSink,
-    ) -> Result<()> {
-        let before = self.names.declared.clone();
-        let outcome = parameters.apply(script, |script| {
-            let statements = parse_script(script)?;
-            let remedy = "so use `pipelines::Client`";
-            let last = self.declare_all(&statements, remedy)?;
-            let warnings = self.names.table_warnings(&statements);
-            sink.warnings(warnings.clone());
-            let Some(last) = last else { return Ok(()) };
-            let mut scope = self.resolve(last)?;
-            scope.warnings.extend(warnings);
-            self.read(last, &scope, sink)
-        });
-        outcome.inspect_err(|_| self.names.declared = before)
-    }
-
-    /// Executes a script's declarations, and returns its last statement if that has a result.
-    /// `remedy` ends the error for a statement that would change the cluster.
-    pub fn declare_all<'a>(
-        &mut self,
-        statements: &'a [Parsed],
-        remedy: &str,
-    ) -> Result<Option<&'a Parsed>> {
-        let last = statements.last().filter(|last| last.statement.is_read());
-        for parsed in &statements[..statements.len() - usize::from(last.is_some())] {
-            let outcome = match &parsed.statement {
-                create @ Statement::Create { if_not_exists: false, .. }
-                    if self.options.replaces_declarations =>
-                {
-                    self.names.declare(&Statement::Replace(Box::new(create.clone())))
-                }
-                local
-                    if matches!(local.body(), Statement::Create { .. })
-                        || self.names.is_local_drop(local)? =>
-                {
-                    self.names.declare(local)
-                }
-                _ if parsed.statement.is_read() => Err(Error::invalid_arg(
-                    "a query must be last, because only one statement can have a result",
-                )),
-                _ => {
-                    Err(Error::invalid_arg(format!("this statement changes the cluster, {remedy}")))
-                }
-            };
-            outcome.map_err(|e| parsed.position.annotate(&e))?;
-        }
-        Ok(last)
     }
 
     /// Resolves the names of a statement for a caller who may read this machine's files, unless
@@ -166,7 +99,7 @@ impl Session {
     }
 
     /// Has the cluster execute a statement.
-    pub fn forward(&self, parsed: &Parsed, sink: &mut dyn RowSink) -> Result<()> {
+    fn forward(&self, parsed: &Parsed, sink: &mut dyn RowSink) -> Result<()> {
         let script = std::slice::from_ref(parsed);
         self.deliver(self.names.execute_stored(script, 0, self.names.topics.timeout)?, sink)
     }
@@ -236,21 +169,21 @@ impl Session {
     }
 
     fn engine(&mut self) -> Result<&dyn Engine> {
-        let (topics, SessionOptions { memory_limit, cache, .. }) =
+        let (topics, &SessionOptions { memory_limit, cache, .. }) =
             (&self.names.topics, &self.options);
+        let (client, timeout) = (&topics.properties, topics.timeout);
         let engine = match self.engine.take() {
-            Some(engine) => engine,
-            None => engine::start(&topics.properties, topics.timeout, *memory_limit, *cache)?
-                .unwrap_or_else(|| {
-                    let properties = self.streams_properties();
-                    Box::new(StreamsEngine {
-                        admin: topics.admin.clone(),
-                        properties,
-                        timeout: topics.timeout,
-                        has_memory_limit: memory_limit.is_some(),
-                    })
-                }),
+            Some(engine) => Some(engine),
+            None => engine::start(&EngineOptions { client, timeout, memory_limit, cache })?,
         };
+        let engine = engine.unwrap_or_else(|| {
+            Box::new(StreamsEngine {
+                admin: topics.admin.clone(),
+                properties: self.streams_properties(),
+                timeout,
+                has_memory_limit: memory_limit.is_some(),
+            })
+        });
         Ok(&**self.engine.insert(engine))
     }
 

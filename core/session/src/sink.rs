@@ -36,17 +36,20 @@ pub trait RowSink {
     }
 }
 
-/// A whole result, in memory.
+/// A result in memory, or a part of one that is streamed.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Output {
     pub chunks: Vec<Chunk>,
     pub message: String,
     pub warnings: Vec<String>,
-    /// From a connection: the SQL type of each column.
+    /// The SQL type of each column.
     pub types: Vec<SqlType>,
-    /// From a connection: how many rows the statement has returned or inserted.
+    /// How many rows the statement has returned or inserted.
     pub row_count: Option<u64>,
+    /// The message reports an edit or a query that does not run. Even a quiet script prints it.
+    #[doc(hidden)]
+    pub is_notable: bool,
 }
 
 impl Output {

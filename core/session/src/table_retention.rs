@@ -1,4 +1,4 @@
-//! Keeps the default retention from the tables that a script has declared, or else reports it.
+//! Warns if retention applies to the topic of a temporary table, which cannot give it a purpose.
 //! Tells the readers of a table if its topic has lost records already.
 
 use crate::namespace::Namespace;
@@ -7,28 +7,18 @@ use crate::topics::Topics;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use wellhead_base::props::purpose::Purpose;
-use wellhead_sql::syntax::{Parsed, Statement};
-use wellhead_streams::plan::SourceKind;
+use wellhead_sql::syntax::Statement;
+use wellhead_streams::plan::{Source, SourceKind};
 
-/// A declaration succeeds without a broker, so it does not wait long for one.
+/// A read does not depend on the answer, so it does not wait long for one.
 const LOOKUP_TIMEOUT_MAX: Duration = Duration::from_secs(2);
 
 impl Namespace {
-    /// Gives the topics of a script's tables their purpose. Returns a warning for each topic whose
-    /// retention still applies.
-    #[doc(hidden)]
-    pub fn protect_tables(&self, script: &[Parsed]) -> Vec<String> {
+    /// A warning if retention deletes the rows of a table that has this source.
+    pub(crate) fn retention_warning(&self, source: &Source) -> Option<String> {
         let Topics { admin, timeout, .. } = &self.topics;
-        let declare = |topic| admin.declare_purpose(topic, Purpose::Table, *timeout);
-        self.table_topics(script).into_iter().filter_map(declare).collect()
-    }
-
-    /// Only the warnings, for a front end that promises not to change the cluster.
-    #[doc(hidden)]
-    pub fn table_warnings(&self, script: &[Parsed]) -> Vec<String> {
-        let Topics { admin, timeout, .. } = &self.topics;
-        let check = |topic| admin.check_retention(topic, Purpose::Table, *timeout);
-        self.table_topics(script).into_iter().filter_map(check).collect()
+        let is_table = source.kind != SourceKind::Stream;
+        is_table.then(|| admin.check_retention(&source.topic, Purpose::Table, *timeout))?
     }
 
     /// A warning for each table that the statement reads from a topic that has lost records.
@@ -44,24 +34,5 @@ impl Namespace {
         let timeout = self.topics.timeout.min(LOOKUP_TIMEOUT_MAX);
         let check = |topic| self.topics.admin.check_log_start(topic, timeout);
         topics.into_iter().filter_map(check).collect()
-    }
-
-    /// The existing topics of the tables that the script has added to this namespace.
-    fn table_topics(&self, script: &[Parsed]) -> BTreeSet<&str> {
-        let names = script.iter().filter_map(|parsed| declared_name(&parsed.statement));
-        let sources = names.filter_map(|name| self.declared.find(name).ok()?.0.source.as_ref());
-        let tables = sources.filter(|source| source.kind != SourceKind::Stream);
-
-        let timeout = self.topics.timeout.min(LOOKUP_TIMEOUT_MAX);
-        let topics = Topics { timeout, ..self.topics.clone() };
-        let found = tables.map_while(|table| Some((table, topics.find(&table.topic).ok()?)));
-        found.filter_map(|(table, topic)| topic.map(|_| table.topic.as_str())).collect()
-    }
-}
-
-fn declared_name(statement: &Statement) -> Option<&str> {
-    match statement.body() {
-        Statement::Create { name, .. } => Some(name),
-        _ => None,
     }
 }

@@ -107,7 +107,8 @@ impl Topics {
 
     /// The names and partition counts, sorted, without internal topics and those of queries.
     pub fn list(&self) -> Result<Vec<(String, usize)>> {
-        let prefixes = [crate::LOCAL_PREFIX, crate::stored::protocol::PREFIX];
+        // The command of releases up to 0.5 ran queries itself, and their topics remain.
+        let prefixes = ["wellhead-sql-", crate::stored::protocol::PREFIX];
         let mut topics = self.admin.metadata(None, self.timeout)?.topics;
         topics.retain(|t| !t.internal && !prefixes.iter().any(|p| t.name.starts_with(p)));
         topics.sort_by(|a, b| a.name.cmp(&b.name));

@@ -245,17 +245,6 @@ impl Catalog {
         }
     }
 
-    /// A copy in which CREATE ... AS inherits no grace period. The plans that it gives are those
-    /// whose hashes name the consumer groups of `wellhead sql`.
-    #[doc(hidden)]
-    pub fn without_inherited_grace(&self) -> Catalog {
-        let mut copy = self.clone();
-        for o in copy.objects.iter_mut().filter(|o| o.inherits_grace) {
-            Arc::make_mut(o).entry.grace_ms = 0;
-        }
-        copy
-    }
-
     /// Declares that plans are stored, so that no state depends on what an earlier release made of
     /// the same text.
     #[doc(hidden)]

@@ -219,12 +219,10 @@ fn a_derived_stream_inherits_grace_and_event_time() {
     // At the prompt each query is a plan of its own.
     let mut prompt = s.catalog().clone();
     prompt.detach();
-    for (mut catalog, grace_ms) in [(prompt.without_inherited_grace(), 0), (prompt, 5000)] {
-        let mut plan = Plan::default();
-        catalog.execute(&mut plan, &parse_one(count).unwrap()).unwrap();
-        let plan = plan.with_released_rules();
-        assert!(matches!(&plan.nodes[1].op, NodeOp::Aggregate(a) if a.grace_ms == grace_ms));
-    }
+    let mut plan = Plan::default();
+    prompt.execute(&mut plan, &parse_one(count).unwrap()).unwrap();
+    let plan = plan.with_released_rules();
+    assert!(matches!(&plan.nodes[1].op, NodeOp::Aggregate(a) if a.grace_ms == 5000));
     s.run(count).unwrap();
     let mut d = TestDriver::new(s.plan(), Functions::default()).unwrap();
     for at in [4000, 500] {

@@ -347,8 +347,7 @@ impl<'a> OptionReader<'a> {
         match self.with.iter().find(|(n, _)| !self.known.contains(&n.as_str())) {
             None => Ok(()),
             Some((n, _)) if n == "instances" => Err(Error::invalid_arg(
-                "there is no option instances here: only a stored query has it \
-                 (`wellhead sql --server`)",
+                "there is no option instances here: only a stored query has it",
             )),
             Some((n, _)) => {
                 let known: Vec<&str> = self

@@ -46,9 +46,9 @@ pub(crate) fn reject_limit(q: &Query) -> Result<()> {
     match q.annotations.row_limit {
         None => Ok(()),
         Some(_) => Err(Error::invalid_arg(
-            "LIMIT is only supported at the prompt, `wellhead sql`: an application's query \
-             runs until it is stopped. A stored result needs ORDER BY before its LIMIT, unless it \
-             is a materialized view",
+            "LIMIT is only supported on a connection: an application's query runs until it is \
+             stopped. A stored result needs ORDER BY before its LIMIT, unless it is a materialized \
+             view",
         )),
     }
 }

@@ -49,6 +49,18 @@ impl Connection {
         self.0.execute(script, parameters, keep_waiting)
     }
 
+    /// Runs one query without keeping its rows in memory. `each` gets one batch at a time, of which
+    /// the first may be empty, and its error ends the query. The result has the row count and the
+    /// warnings.
+    pub fn stream(
+        &mut self,
+        query: &str,
+        parameters: &Parameters,
+        mut each: impl FnMut(Output) -> Result<()>,
+    ) -> Result<Output> {
+        self.0.stream(query, parameters, &mut || true, &mut each)
+    }
+
     /// Runs one INSERT, UPDATE or DELETE for each set of values. If a row of an INSERT ... VALUES
     /// without DO UPDATE is invalid, none is written.
     pub fn execute_many(&mut self, statement: &str, sets: &[Parameters]) -> Result<Output> {

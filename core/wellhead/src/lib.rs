@@ -66,54 +66,16 @@ pub use wellhead_client::{EventStore, admin, event_store, stats};
 #[cfg(feature = "files")]
 pub use wellhead_files as files;
 pub use wellhead_net::{pid_check, runtime, spawn_blocking};
-/// Continuous queries and sinks that the cluster stores and runs.
+/// The server of stored queries, for the command and the bindings.
 #[cfg(feature = "pipelines")]
+#[doc(hidden)]
 pub use wellhead_pipelines as pipelines;
-/// One-off SELECT queries over topics, tables and files.
-#[cfg(feature = "sql")]
-pub mod query {
-    pub use wellhead_datafusion::{Engine, QueryResult};
-    pub use wellhead_query::cache::ScanCache;
-}
-/// SQL on a cluster's topics, with the names and results of `wellhead sql`.
+/// SQL on a data directory or a cluster.
 #[cfg(feature = "streams")]
 pub mod sql {
     pub use crate::connection::{Connection, Subscription};
-    use std::time::Duration;
-    use wellhead_session::{Namespace, SessionOptions};
-    pub use wellhead_session::{Output, Parameter, Parameters, RowSink};
-
-    /// It never changes the cluster, and its declarations end with it.
-    pub struct Session(wellhead_session::Session);
-
-    impl Session {
-        /// Runs a script, and returns the result of its last statement. Dates and times are text.
-        pub fn query(&mut self, script: &str, parameters: &Parameters) -> crate::Result<Output> {
-            self.0.query(script, parameters)
-        }
-
-        /// Like [`Session::query`], but streams the result.
-        pub fn execute(
-            &mut self,
-            script: &str,
-            parameters: &Parameters,
-            sink: &mut dyn RowSink,
-        ) -> crate::Result<()> {
-            self.0.execute(script, parameters, sink)
-        }
-    }
-
-    /// Opens a session with the properties of a client and of a schema registry. Without the
-    /// feature `sql`, it refuses the one-off queries that need DataFusion.
-    pub fn connect(properties: &[(String, String)], timeout: Duration) -> crate::Result<Session> {
-        #[cfg(feature = "sql")]
-        wellhead_datafusion::session::register();
-        let names = Namespace::new(properties, timeout)?;
-        Ok(Session(wellhead_session::Session::new(names, SessionOptions::default())))
-    }
+    pub use wellhead_session::{Output, Parameter, Parameters};
 }
 /// Stream processing, on Wellhead or any Kafka cluster.
 #[cfg(feature = "streams")]
 pub use wellhead_streams as streams;
-
-// Names of earlier releases.

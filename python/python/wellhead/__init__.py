@@ -70,9 +70,7 @@ lazy from ._event_store import (
     VersionConflict,
 )
 lazy from ._load import Loaded, load
-lazy from ._queries import QueryClient
 lazy from ._queue import JobId, JobQueue
-lazy from ._sql import sql
 lazy from ._table import table
 lazy from ._topic_table import TopicTable
 lazy from .aio import (
@@ -137,7 +135,6 @@ __all__ = [
     "OFFSET_STORED",
     "OutcomeUnknown",
     "Producer",
-    "QueryClient",
     "RecordedEvent",
     "Reject",
     "SerializingProducer",
@@ -160,7 +157,6 @@ __all__ = [
     "libversion",
     "load",
     "murmur2",
-    "sql",
     "table",
     "version",
 ]

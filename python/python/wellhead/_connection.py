@@ -11,7 +11,6 @@ from ._broker import Broker, nearest_cluster
 from ._cursor import Cursor
 from ._dbapi_errors import InterfaceError, ProgrammingError, translated
 from ._parameters import Parameters, encode_for_connection
-from ._queries import version_text
 from ._reopen import Reopening
 from ._subscription import Subscription
 from ._topic_table import _Cluster
@@ -26,6 +25,7 @@ def connect(
     config: Mapping[str, Any] | None = None,
     *,
     timeout: float = 30.0,
+    memory_limit: int | str | None = None,
 ) -> "Connection":
     """Connects to a data directory or a cluster. See docs/reference/connections.md.
 
@@ -37,8 +37,12 @@ def connect(
     brokers as `HOST:PORT,...`; a `Broker`; or client properties with `bootstrap.servers`. `config`
     has further properties of a client and of a schema registry. `timeout` limits each request, in
     seconds.
+
+    `memory_limit` bounds the sorts, groups and joins of a query, and also the result of `execute`.
+    It is in bytes, or a text such as "2GB". The default is $WELLHEAD_SQL_MEMORY_LIMIT or part of
+    the machine's memory, and does not bound a result.
     """
-    return Connection(address, config, timeout=timeout)
+    return Connection(address, config, timeout=timeout, memory_limit=memory_limit)
 
 
 class Connection:
@@ -54,6 +58,7 @@ class Connection:
         config: Mapping[str, Any] | None = None,
         *,
         timeout: float = 30.0,
+        memory_limit: int | str | None = None,
     ) -> None:
         self._config = dict(config or {})
         if isinstance(address, Mapping):
@@ -67,7 +72,8 @@ class Connection:
         with translated():
             bootstrap = _bootstrap_of(address)
             self._cluster = _Cluster(bootstrap, self._config)
-            open_session = partial(_open_session, self._cluster, timeout, _SessionSettings())
+            limit = None if memory_limit is None else str(memory_limit)
+            open_session = partial(_open_session, self._cluster, timeout, limit, _SessionSettings())
             self._session = Reopening("connection", bootstrap or nearest_cluster(), open_session)
 
     def execute(self, script: str, parameters: Parameters = None) -> Cursor:
@@ -77,6 +83,17 @@ class Connection:
         statement fails, those before it stay in effect.
         """
         return self.cursor().execute(script, parameters)
+
+    def stream(self, query: str, parameters: Parameters = None) -> Cursor:
+        """Runs one query, and returns a cursor that computes the rows as they are fetched.
+
+            for item, price in db.stream("SELECT item, price FROM orders"):
+                print(item, price)
+
+        The connection can run other statements meanwhile. A fetch may raise the query's error. The
+        warnings and `rowcount` follow the last row.
+        """
+        return self.cursor().stream(query, parameters)
 
     def executemany(self, statement: str, parameters: Iterable[Parameters]) -> Cursor:
         """Runs one INSERT, UPDATE or DELETE for each set of values.
@@ -99,7 +116,7 @@ class Connection:
         with translated():
             native = self._open().subscribe(query, encode_for_connection(parameters))
         subscription = Subscription(native, self, timeout)
-        self._current().subscriptions.add(subscription)
+        self._current().queries.add(subscription)
         return subscription
 
     def load(self, source: Any, topic: str | None = None, **options: Any) -> "Loaded":
@@ -121,9 +138,18 @@ class Connection:
         return load(source, topic, self.bootstrap_servers, client, **options)
 
     def wait_for(self, name: str, version: Version, timeout: float | None = 30.0) -> None:
-        """See `QueryClient.wait_for()`. It raises OperationalError instead of KafkaException."""
+        """Waits until a projection has committed the results of an event store's `version`.
+
+        `name` is a stored stream, table, view or query, which may read the store through others.
+        Later reads of this process include the version. Raises OperationalError after the timeout,
+        if a query on the way is paused or has failed, or if none reads the version's topic.
+        """
         with translated():
-            self._open().query_client().wait_for(name, version_text(version), timeout)
+            if not isinstance(version, Version):
+                raise TypeError(
+                    f"expected the wellhead.Version of an append or a read, not {version!r}"
+                )
+            self._open().wait_for(name, str(version), timeout)
 
     async def wait_for_async(
         self, name: str, version: Version, timeout: float | None = 30.0
@@ -164,7 +190,7 @@ class Connection:
         return self._session.is_closed
 
     def close(self) -> None:
-        """Ends its subscriptions, and closes a directory that nothing else in this process uses."""
+        """Ends its queries, and closes a directory that nothing else in this process uses."""
         self._session.close()
 
     def __enter__(self) -> "Connection":
@@ -191,26 +217,27 @@ class _Session(NamedTuple):
 
     address: str
     native: _Connection
-    subscriptions: weakref.WeakSet[Subscription]
+    queries: weakref.WeakSet[Subscription | Cursor]
 
 
 def _open_session(
     cluster: _Cluster,
     timeout: float,
+    memory_limit: str | None,
     settings: _SessionSettings,
     address: str,
     resources: ExitStack,
 ) -> _Session:
-    native = _Connection(cluster.properties(address), timeout, settings)
+    native = _Connection(cluster.properties(address), timeout, memory_limit, settings)
     resources.callback(native.close)
     session = _Session(address, native, weakref.WeakSet())
-    resources.callback(_close_all, session.subscriptions)
+    resources.callback(_close_all, session.queries)
     return session
 
 
-def _close_all(subscriptions: Iterable[Subscription]) -> None:
-    for subscription in list(subscriptions):
-        subscription.close()
+def _close_all(queries: Iterable[Subscription | Cursor]) -> None:
+    for query in list(queries):
+        query.close()
 
 
 def _bootstrap_of(address: Any) -> Any:

@@ -6,10 +6,11 @@ import warnings
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from . import _large
 from ._dbapi_errors import InterfaceError, ProgrammingError, Warning, translated
 from ._parameters import Parameters, encode_for_connection
 from ._values import Row, Rows
-from ._wellhead import _Rows
+from ._wellhead import _Rows, _RowStream
 from .streams._frame import Frame
 
 if TYPE_CHECKING:
@@ -33,7 +34,7 @@ class Column(NamedTuple):
 
 
 class Cursor:
-    """Holds the result of a statement in memory. Each row is returned once, by any method."""
+    """The result of a statement. Each row is returned once, by any method."""
 
     def __init__(self, connection: "Connection") -> None:
         self.connection = connection
@@ -43,7 +44,9 @@ class Cursor:
         self.rowcount = -1
         #: What the statements have reported, such as the effects of an edit or the text of EXPLAIN.
         self.message = ""
+        #: The whole result, or the current batch of `_stream`.
         self._rows: Rows | None = None
+        self._stream: _RowStream | None = None
         self._position = 0
         self._is_closed = False
 
@@ -53,6 +56,20 @@ class Cursor:
         with translated():
             executed = self.connection._open().execute(script, encode_for_connection(parameters))
         return self._store(*executed)
+
+    def stream(self, query: str, parameters: Parameters = None) -> "Cursor":
+        """Runs a query as `Connection.stream` does, and returns this cursor."""
+        self._reset()
+        with translated():
+            session = self.connection._current()
+            self._stream = session.native.stream(query, encode_for_connection(parameters))
+        session.queries.add(self)
+        try:
+            self._advance()
+        except BaseException:
+            self._reset()
+            raise
+        return self
 
     def executemany(self, statement: str, parameters: Iterable[Parameters]) -> "Cursor":
         """Runs a statement as `Connection.executemany` does, and returns this cursor."""
@@ -74,26 +91,38 @@ class Cursor:
 
     def fetchmany(self, size: int | None = None) -> list[Row]:
         """Up to `size` rows."""
-        rows, size = self._result(), self.arraysize if size is None else size
+        size = self.arraysize if size is None else size
+        self._result()
         if size < 0:
             raise ProgrammingError(f"size must not be negative, but is {size}")
-        found = rows.read(self._position, size)
-        self._position += len(found)
+        found: list[Row] = []
+        while len(found) < size and self._has_rows():
+            rows = self._result()
+            batch = rows.read(self._position, min(size - len(found), len(rows)))
+            self._position += len(batch)
+            found += batch
         return found
 
     def fetchall(self) -> list[Row]:
         """The remaining rows."""
-        return self.fetchmany(len(self._result()))
+        return self.fetchmany(sys.maxsize)
 
     def __iter__(self) -> Iterator[Row]:
-        while batch := self._result().read(self._position, _BATCH_ROWS):
-            for row in batch:
+        while self._has_rows():
+            rows = self._result()
+            for row in rows.read(self._position, _BATCH_ROWS):
                 self._position = expected = self._position + 1
                 yield row
-                if self._position != expected:  # the loop's body has fetched rows too
+                # The loop's body may have fetched rows too.
+                if self._position != expected or self._rows is not rows:
                     break
 
-    def df(self) -> Any:
+    def to_pylist(self) -> list[dict[str, Any]]:
+        """The remaining rows as dicts."""
+        names = self._result().names
+        return [dict(zip(names, row, strict=True)) for row in self.fetchall()]
+
+    def to_pandas(self) -> Any:
         """The remaining rows as a `pandas.DataFrame`. Requires pandas and pyarrow."""
         frame = self._remaining(Frame.to_pandas, _Rows.with_durations)
         for at, sql_type in enumerate(self._result().types):
@@ -101,19 +130,47 @@ class Cursor:
                 frame.isetitem(at, _parsed(frame.iloc[:, at]))
         return frame
 
-    def pl(self) -> Any:
+    def to_polars(self) -> Any:
         """The remaining rows as a `polars.DataFrame`."""
         for name, sql_type in zip(self._result().names, self._result().types, strict=True):
             if "interval>" in sql_type or "interval," in sql_type:
                 raise ProgrammingError(f"Polars cannot hold the intervals in {name}: cast them")
         return self._remaining(Frame.to_polars, _Rows.with_durations)
 
-    def arrow(self) -> Any:
+    def to_arrow(self) -> Any:
         """The remaining rows as a `pyarrow.Table`."""
-        return self._remaining(Frame.to_pyarrow, _Rows.exported)
+        return self._remaining(Frame.to_arrow, _Rows.exported)
+
+    def df(self) -> Any:
+        """The same as `to_pandas`."""
+        return self.to_pandas()
+
+    def pl(self) -> Any:
+        """The same as `to_polars`."""
+        return self.to_polars()
+
+    def arrow(self) -> Any:
+        """The same as `to_arrow`."""
+        return self.to_arrow()
+
+    def __arrow_c_stream__(self, requested_schema: object = None) -> object:
+        """The remaining rows, batch by batch. Requires pyarrow."""
+
+        def current() -> Any:
+            with translated():
+                return Frame(self._result().native.exported()).slice(self._position).to_arrow()
+
+        def batches() -> Iterator[Any]:
+            while self._has_rows():
+                table, self._position = current(), len(self._result())
+                yield from table.to_batches()
+
+        reader = _large.pyarrow.RecordBatchReader.from_batches(current().schema, batches())
+        return reader.__arrow_c_stream__(requested_schema)
 
     def close(self) -> None:
-        """Frees the rows."""
+        """Frees the rows, and ends a streamed query."""
+        self._end_stream()
         self._rows, self._is_closed = None, True
 
     def setinputsizes(self, sizes: object) -> None:
@@ -131,20 +188,46 @@ class Cursor:
     def __repr__(self) -> str:
         if self._rows is None:
             return f"<wellhead.Cursor: {self.message or 'no result'}>"
-        return f"<wellhead.Cursor of {len(self._rows)} rows: {', '.join(self._rows.names)}>"
+        count = "streamed" if self._stream else self.rowcount
+        return f"<wellhead.Cursor of {count} rows: {', '.join(self._rows.names)}>"
 
     def _reset(self) -> None:
         self._check_open()
+        self._end_stream()
         self._rows, self._position, self.rowcount, self.message = None, 0, -1, ""
+
+    def _end_stream(self) -> None:
+        if self._stream is not None:
+            self._stream.close()
+            self._stream = None
+
+    def _has_rows(self) -> bool:
+        """Moves on to a batch with unread rows, if there is one."""
+        while self._position == len(self._result()) and self._stream is not None:
+            self._advance()
+        return self._position < len(self._result())
+
+    def _advance(self) -> None:
+        assert self._stream is not None
+        with translated():
+            batch, count, message, notes = self._stream.next()
+        if batch is not None:
+            self._rows, self._position = Rows(batch), 0
+            return
+        self._end_stream()
+        self._report(count, message, notes)
 
     def _store(
         self, rows: _Rows | None, count: int | None, message: str, notes: list[str]
     ) -> "Cursor":
         self._rows = None if rows is None else Rows(rows)
+        self._report(count, message, notes)
+        return self
+
+    def _report(self, count: int | None, message: str, notes: list[str]) -> None:
         self.rowcount, self.message = -1 if count is None else count, message
         for note in notes:
             warn(note)
-        return self
 
     def _check_open(self) -> None:
         if self._is_closed:
@@ -157,7 +240,22 @@ class Cursor:
             raise ProgrammingError(f"the last statement has no rows{text}")
         return self._rows
 
+    def _receive_all(self) -> None:
+        """Joins the rest of a streamed result to the current batch, also up to an error."""
+        if self._stream is None:
+            return
+        current, later = self._result().native, []
+        try:
+            with translated():
+                while (part := self._stream.next())[0] is not None:
+                    later.append(part[0])
+        finally:
+            self._rows, self._position = Rows(current.joined(self._position, later)), 0
+        self._end_stream()
+        self._report(*part[1:])
+
     def _remaining(self, convert: Any, export: Any) -> Any:
+        self._receive_all()
         rows = self._result()
         with translated():
             frame = Frame(export(rows.native)).slice(self._position)

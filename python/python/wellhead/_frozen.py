@@ -10,5 +10,4 @@ import traceback as traceback
 
 from . import _callbacks as _callbacks
 from . import _errors as _errors
-from . import _executor as _executor
 from . import _record_classes as _record_classes

@@ -9,7 +9,6 @@ import sys
 from typing import Any
 
 _MODULES = {
-    "datafusion": "datafusion",
     "IPython": "IPython",
     "ipython_display": "IPython.display",
     "pandas": "pandas",

@@ -1,6 +1,5 @@
 from typing import Any
 
-import datafusion as datafusion
 
 IPython: Any
 ipython_display: Any

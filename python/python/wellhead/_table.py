@@ -1,14 +1,15 @@
-"""`table`: opens a topic with the caller's schema, or with that of the SQL session."""
+"""`table`: opens a topic with the caller's schema, or with that of a connection."""
 
 import json
 import logging
+from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any, Dict, List, Mapping, Optional
 
 from ._broker import Bootstrap
+from ._connection import Connection
 from ._parameters import AsOf, as_of_ms
-from ._sql import sql
 from ._topic_table import TopicTable, _Cluster, _Topic, quoted
-from ._wellhead import KafkaError, KafkaException, _Script
+from ._wellhead import KafkaError, KafkaException, _Connection, _SessionSettings
 from .admin import AdminClient
 
 if TYPE_CHECKING:
@@ -39,9 +40,9 @@ def table(
         duckdb.sql("SELECT item, sum(price) FROM orders GROUP BY item")
         polars.DataFrame(orders)
 
-    `bootstrap`: `host:port`, a `Broker`, or `embedded://./data`, which opens a broker on that
-        directory if necessary. Defaults to this process's only broker, then $WELLHEAD_BOOTSTRAP,
-        then localhost:9092.
+    `bootstrap`: `host:port`, a `Broker`, a `Connection`, or `embedded://./data`, which opens a
+        broker on that directory if necessary. Defaults to this process's only broker, then
+        $WELLHEAD_BOOTSTRAP, then localhost:9092.
     `schema`, `key`, `format`, `key_format`, `time`: as in `streams.App.stream`. Without a schema,
         the name resolves as in SQL: by the catalog, a stored schema, the registry or inference.
     `latest`: keep only the latest record per key, like `streams.App.table`. A name that resolves to
@@ -95,24 +96,31 @@ def table(
 
 
 def _resolve(cluster: _Cluster, name: str, timeout: float, time_ms: int | None) -> Dict[str, Any]:
-    script = _Script(f"SELECT * FROM {quoted(name)}", "null")
-    executed = script.execute(cluster.properties(), timeout, None, None, [])
-    for warning in executed["warnings"]:
+    # The caller's own connection has its time zone and temporary names.
+    named = cluster.named()
+    own = named if isinstance(named, Connection) else None
+    with ExitStack() as resources:
+        if own is None:
+            native = _Connection(cluster.properties(), timeout, None, _SessionSettings())
+            resources.callback(native.close)
+        else:
+            native = own._open()
+        relation, warnings = native.relation(quoted(name))
+    for warning in warnings:
         logging.getLogger("wellhead").warning(warning)
-    if executed["missing"]:
+    if relation is None:
         with AdminClient({**dict(cluster.client()), "allow.auto.create.topics": False}) as admin:
             error = admin.list_topics(name, timeout).topics[name].error
         code = KafkaError.UNKNOWN_TOPIC_OR_PART if error is None else error.code()
         raise KafkaException(KafkaError(code, f"topic {name} does not exist"))
 
-    def select(columns: List[str]) -> Any:
-        (_, bootstrap), *config = cluster.properties()
+    def select(columns: List[str], limit: str) -> Any:
         query = f"SELECT {', '.join(map(quoted, columns))} FROM {quoted(name)}"
         if time_ms is not None:
             query += f" FOR SYSTEM_TIME AS OF {time_ms}"
-        return sql(query, bootstrap=bootstrap, config=dict(config), timeout=timeout)
+        return (own or Connection(dict(cluster.properties()), timeout=timeout)).stream(query + limit)
 
-    return {**json.loads(executed["relations"])[0], "select": select}
+    return {**json.loads(relation), "select": select}
 
 
 def _replace_key(relation: Dict[str, Any], declared: Dict[str, Any]) -> None:

@@ -24,7 +24,7 @@ from ._wellhead import (
     _Cancellation,
     _configure_registry,
     _plan_check,
-    _QueryClient,
+    _read_warnings,
     _Table,
     _Told,
 )
@@ -53,17 +53,18 @@ class _Cluster:
         self._address: Optional[str] = None
         self._broker: Optional[Broker] = None
 
+    def named(self) -> Bootstrap:
+        return nearest_cluster() if self._bootstrap is None else self._bootstrap
+
     def client(self) -> List[Tuple[str, str]]:
         """The properties of a client that reads it."""
         if self._address is None:
-            named = nearest_cluster() if self._bootstrap is None else self._bootstrap
-            self._address, self._broker = borrow(named)
+            self._address, self._broker = borrow(self.named())
         return [("bootstrap.servers", self._address), *self._config]
 
     def registry(self) -> Optional[str]:
         """Where the schemas of its topics are, if that is known."""
-        named = nearest_cluster() if self._bootstrap is None else self._bootstrap
-        return self._registry or registry_of(named)
+        return self._registry or registry_of(self.named())
 
     def properties(self, address: Optional[str] = None) -> List[Tuple[str, str]]:
         """The properties of a SQL session. `address` is from a caller that holds the broker."""
@@ -89,17 +90,15 @@ class _Wish:
 class _Topic:
     """A topic whose schema is declared, or resolved on first use."""
 
-    def __init__(
-        self, cluster: _Cluster, resolve: Callable[[], Dict[str, Any]], aloud: bool = True
-    ) -> None:
+    def __init__(self, cluster: _Cluster, resolve: Callable[[], Dict[str, Any]]) -> None:
         self.cluster = cluster
         #: What its last reading left out.
-        self.told = _Told(aloud)
+        self.told = _Told()
         self._resolve = resolve
 
     @cached_property
     def relation(self) -> Dict[str, Any]:
-        """Its `source`, and the rest of `describe` in src/session.rs if the session resolved it."""
+        """Its `source`, and the rest of `resolve` in src/relation.rs if a connection resolved it."""
         return self._resolve()
 
     @property
@@ -157,9 +156,9 @@ class _Topic:
 class TopicTable:
     """A topic as an Arrow stream. Create one with `wellhead.table`.
 
-    Each query streams the topic again; only `wellhead.sql` uses a cache. DuckDB finds the table by
-    its variable name. You can also pass it to `polars.DataFrame`, `pyarrow.table`,
-    `pandas.DataFrame.from_arrow` or `datafusion.SessionContext().from_arrow`.
+    Each query streams the topic again. DuckDB finds the table by its variable name. You can also
+    pass it to `polars.DataFrame`, `pyarrow.table`, `pandas.DataFrame.from_arrow` or
+    `datafusion.SessionContext().from_arrow`.
     """
 
     def __init__(self, topic: _Topic, columns: Sequence[str], timeout: float) -> None:
@@ -269,7 +268,7 @@ class TopicTable:
 
         self._begin_query()
         if self._topic.is_view:
-            return read(self._view().to_arrow_table())
+            return read(self._view().to_arrow())
         cancellation = _Cancellation()
         scan = SimpleNamespace(__arrow_c_stream__=partial(self._scan, cancellation=cancellation))
         with running(f"the scan of {self.name}"):
@@ -280,7 +279,9 @@ class TopicTable:
         return list(self.to_arrow().to_pylist())
 
     def __arrow_c_schema__(self) -> object:
-        return (self._view().schema() if self._topic.is_view else self._native()).__arrow_c_schema__()
+        if self._topic.is_view:
+            return self._view(" LIMIT 0").to_arrow().schema.__arrow_c_schema__()
+        return self._native().__arrow_c_schema__()
 
     def __arrow_c_stream__(self, requested_schema: Optional[object] = None) -> object:
         self._begin_query()
@@ -297,7 +298,7 @@ class TopicTable:
         is_resolved_now = "relation" not in vars(topic) and "columns" in topic.relation
         if is_resolved_now or topic.is_view:
             return
-        for warning in _QueryClient.read_warnings(topic.cluster.client(), self.name, self._timeout):
+        for warning in _read_warnings(topic.cluster.client(), self.name, self._timeout):
             logging.getLogger("wellhead").warning(warning)
 
     def _scan(
@@ -335,8 +336,9 @@ class TopicTable:
         ]
         return source, types | dict.fromkeys(precise, "timestamptz[us]")
 
-    def _view(self) -> Any:
-        return self._topic.relation["select"](self.columns)
+    def _view(self, limit: str = "") -> Any:
+        """A streamed cursor."""
+        return self._topic.relation["select"](self.columns, limit)
 
     def __repr__(self) -> str:
         text = ", ".join(f"{n} {t}" for n, t in self.schema.items())

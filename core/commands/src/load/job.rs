@@ -19,8 +19,8 @@ use wellhead_base::props::purpose::Purpose;
 use wellhead_files::{
     BadRow, Column, Finding, Input, Overrides, Reader, SetInference, TimeUnit, UnreadableRows,
 };
-use wellhead_sql::syntax::{self, Kind, Statement};
-use wellhead_streams_sql::recorded;
+use wellhead_sql::parse::name;
+use wellhead_sql::typing::postgres::type_name;
 
 /// Rows between checkpoints, and so the most that a resumed load must check again.
 const ROWS_PER_COMMIT: u64 = 100_000;
@@ -147,16 +147,22 @@ impl Outcome {
 
         // CSV fields are positional, so the key's column is among them.
         let among = matches!(self.format, Some(Format::Csv { .. }));
-        let mut columns = Vec::new();
-        for c in &self.columns {
-            let ty = if scaled == Some(c) { SqlType::Timestamp } else { c.sql_type() };
-            columns.push(syntax::Column::new(c.field.name.clone(), ty, key(c) && !among));
-        }
-        if among {
-            with.retain(|(n, _)| n != "key_format");
-        }
-        let (kind, name) = (Kind::Stream, job.topic.clone());
-        Some(recorded::text(&Statement::Create { kind, name, if_not_exists: false, columns, with }))
+        let column = |c: &Column| {
+            let ty = match c.sql_type() {
+                _ if scaled == Some(c) => "timestamptz".to_owned(),
+                SqlType::Timestamp | SqlType::PgTimestampTz => "timestamptz".to_owned(),
+                // Their PostgreSQL names would lack the scale.
+                exact @ (SqlType::Decimal { .. } | SqlType::List(_)) => exact.to_string(),
+                other => type_name(&other),
+            };
+            format!("{} {ty}{}", name(&c.field.name), if key(c) && !among { " KEY" } else { "" })
+        };
+        let columns: Vec<_> = self.columns.iter().map(column).collect();
+        with.retain(|(option, _)| !among || option != "key_format");
+        let with: Vec<_> =
+            with.iter().map(|(option, value)| format!("{option} = {value}")).collect();
+        let (columns, with) = (columns.join(", "), with.join(", "));
+        Some(format!("CREATE STREAM {} ({columns}) WITH ({with})", name(&job.topic)))
     }
 
     /// Merges in another file's columns, widening types that differ.
@@ -192,7 +198,7 @@ fn find_topic(admin: &Admin, name: &str, timeout: Duration) -> Result<Option<Top
 }
 
 /// Creates the topic if needed. Returns its id, its partition count and whether it was created.
-pub(crate) fn ensure_topic(
+pub(super) fn ensure_topic(
     admin: &Admin,
     new: &NewTopic,
     timeout: Duration,

@@ -14,7 +14,6 @@ mod schema;
 mod settings;
 
 pub use args::{File, Load};
-pub(crate) use job::ensure_topic;
 pub use job::{FileOutcome as FileDone, LoadObserver, Outcome, run as run_job};
 pub use records::Shape;
 pub use settings::Job;

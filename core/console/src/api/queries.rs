@@ -11,10 +11,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_session::stored::protocol::PREFIX;
+use wellhead_sql::parse::quoted;
 use wellhead_streams::run::admin::{Applications, committed_watermark};
 
 /// Short, since a view can do without the names.
 const NAMES_TIMEOUT: Duration = Duration::from_secs(2);
+/// A query commits before it pauses.
+const CONTROL_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub fn stored(request: &Request<'_>) -> Result<Value> {
     let queries = match request.session.names.client.describe_queries(TIMEOUT) {
@@ -22,6 +25,26 @@ pub fn stored(request: &Request<'_>) -> Result<Value> {
         queries => queries?,
     };
     Ok(json!({ "queries": queries }))
+}
+
+/// Unlike `sql/execute`, it needs no slot, so it works while scans take all of them.
+pub fn pause(request: &Request<'_>) -> Result<Value> {
+    control(request, "PAUSE")
+}
+
+pub fn resume(request: &Request<'_>) -> Result<Value> {
+    control(request, "RESUME")
+}
+
+fn control(request: &Request<'_>, verb: &str) -> Result<Value> {
+    #[derive(Deserialize)]
+    struct Args {
+        name: String,
+    }
+
+    let statement = format!("{verb} QUERY {}", quoted(&request.args::<Args>()?.name));
+    let mut results = request.session.names.client.execute(&statement, CONTROL_TIMEOUT)?;
+    Ok(json!({ "message": results.pop().map(|result| result.message) }))
 }
 
 /// The names of the user's stored queries by group id, if one of these topics or groups needs them.

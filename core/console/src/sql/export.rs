@@ -1,6 +1,5 @@
 //! Streams a query's whole result as CSV, JSON lines or Parquet.
 
-use super::script::Dialect;
 use crate::csv::{self, Delimiter};
 use crate::download;
 use crate::request::Request;
@@ -42,7 +41,6 @@ pub struct Export<'a> {
     request: &'a Request<'a>,
     format: Format,
     delimiter: Delimiter,
-    dialect: Dialect,
     types: Vec<SqlType>,
     has_columns: bool,
     parquet: Option<ArrowWriter<Vec<u8>>>,
@@ -51,13 +49,12 @@ pub struct Export<'a> {
 }
 
 impl<'a> Export<'a> {
-    pub fn new(request: &'a Request<'a>, dialect: Dialect) -> Result<Self> {
+    pub fn new(request: &'a Request<'a>) -> Result<Self> {
         let Args { format, delimiter } = request.args()?;
         Ok(Export {
             request,
             format,
             delimiter,
-            dialect,
             types: Vec::new(),
             has_columns: false,
             parquet: None,
@@ -83,12 +80,7 @@ impl<'a> Export<'a> {
     }
 
     fn write_parquet(&mut self, chunk: &Chunk) -> Result<()> {
-        let batch = match self.dialect {
-            Dialect::Classic => {
-                RecordBatch::try_new(chunk.schema.arrow(), chunk.columns.clone()).map_err(kernel)?
-            }
-            Dialect::Postgres => with_time_types(chunk, &self.types)?,
-        };
+        let batch = with_time_types(chunk, &self.types)?;
         let writer = match &mut self.parquet {
             Some(writer) => writer,
             none => {

@@ -1,4 +1,4 @@
-//! The SQL editor. [`run`] and [`download`] never change the cluster; [`execute`] and [`apply`] do.
+//! The SQL editor. [`run`] and [`download`] never change the cluster; [`execute`] does.
 
 mod export;
 mod grid;
@@ -6,7 +6,7 @@ mod read;
 mod script;
 mod write;
 
-pub use write::{apply, execute};
+pub use write::execute;
 
 use crate::request::Request;
 use serde_json::{Value, json};
@@ -21,8 +21,8 @@ pub fn run(request: &Request<'_>) -> Result<()> {
 
 pub fn download(request: &Request<'_>) -> Result<()> {
     // An invalid request gets an HTTP status, and not a trailer.
-    let script::Script { dialect, .. } = request.args()?;
-    let mut export = export::Export::new(request, dialect)?;
+    request.args::<script::Script>()?;
+    let mut export = export::Export::new(request)?;
     let outcome = read::run(request, true, &mut export);
     export.finish(outcome)
 }

@@ -9,7 +9,8 @@ use std::path::PathBuf;
 use wellhead_base::env::{Clock, Rng, SystemClock};
 use wellhead_client::{Producer, ProducerRecord, TopicPartition};
 use wellhead_datafusion::Engine;
-use wellhead_query::cache::ScanCache;
+use wellhead_query::cache::{CachedScan, ChunkReader, ScanCache};
+use wellhead_query::decode::RecordDecoder;
 use wellhead_query::executor::{Executor, FunctionKind};
 use wellhead_query::input::{InputSource, TopicScan};
 use wellhead_query::limits::MemoryLimit;
@@ -99,19 +100,31 @@ impl Fixture {
         want
     }
 
-    /// The rows that the query's first scan reads of `ts` and `n`, as the Python package runs it.
+    /// The rows that the query's first scan reads of `ts` and `n`.
     fn rows_read(&self, text: &str) -> i64 {
         let (query, memory) = (&parse(text), MemoryLimit::new(1 << 30).unwrap());
-        let (catalog, tables, executor) = (&self.session.catalog, Vec::new(), &NoFunctions);
-        let request = Request { query, catalog, tables, executor, memory, is_data_frame: false };
+        let request =
+            Request { query, catalog: &self.session.catalog, executor: &NoFunctions, memory };
         let Program { inputs, warnings, in_order, .. } = Program::new(&request).unwrap();
         let InputSource::Topic(scan) = &inputs[0].source else { panic!("{text}") };
 
         let cluster = Cluster::new(&client(&self.session), WAIT).unwrap();
         let columns = ["ts", "n"].map(|name| scan.topic.find(name).unwrap());
-        let reader = scan.open(&cluster, self.cache.as_ref(), &columns, in_order, memory, warnings);
-        let mut reader = reader.unwrap();
-        std::iter::from_fn(|| reader.next(&|| true).unwrap()).map(|b| b.num_rows() as i64).sum()
+        let (topic, filter) = (&scan.topic, scan.filter.as_ref());
+        let (id, parts) = cluster.parts(&topic.source, &scan.range, &warnings).unwrap();
+        let cache = self.cache.as_ref().filter(|_| !in_order);
+        let plan = || CachedScan::plan(cache, &cluster, topic, (id, &parts), &columns);
+        let rows: usize = if let Some(chunks) = (!parts.is_empty()).then(plan).flatten() {
+            let all = 0..chunks.chunk_count();
+            let mut reader = ChunkReader::new(&chunks, all, filter, warnings, 1 << 30).unwrap();
+            std::iter::from_fn(|| reader.next(&|| true).unwrap()).map(|b| b.num_rows()).sum()
+        } else {
+            let mut reader = scan::RecordReader::open(&cluster, topic, &parts, &warnings).unwrap();
+            let mut decoder = RecordDecoder::new(topic, &columns, filter, warnings).unwrap();
+            let sets = std::iter::from_fn(|| reader.next(&|| true).unwrap());
+            sets.map(|set| decoder.decode(&set).unwrap().batch.num_rows()).sum()
+        };
+        rows as i64
     }
 }
 

@@ -8,7 +8,7 @@ use crate::catalog::{Object, ObjectId, columns_of};
 use crate::protocol::{Execute, Files};
 use std::collections::{BTreeMap, VecDeque};
 use wellhead_base::{Code, Error, Result};
-use wellhead_session::identity::stored::Insert;
+use wellhead_session::identity::Insert;
 use wellhead_session::parse_script;
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams::plan::Source;

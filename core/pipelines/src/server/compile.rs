@@ -15,7 +15,7 @@ use crate::protocol::{Execute, random_id};
 use std::collections::BTreeSet;
 use wellhead_base::error::Cause;
 use wellhead_base::{Code, Error, Result};
-use wellhead_session::identity::stored::is_same_definition;
+use wellhead_session::identity::is_same_definition;
 use wellhead_sql::is_postgres;
 use wellhead_sql::syntax::{CreateSink, Parsed, Statement};
 use wellhead_streams::plan::{JsonText, NodeOp, Plan, Source};

@@ -11,7 +11,7 @@ use crate::edit::impact::{Action, Impact, checked_plan};
 use crate::edit::obstacle::Refusal;
 use std::collections::BTreeMap;
 use wellhead_base::Error;
-use wellhead_session::identity::stored::is_same_definition;
+use wellhead_session::identity::is_same_definition;
 use wellhead_streams::edit::{MatchRules, OutputEdit, output_edits};
 
 type Edits = BTreeMap<String, OutputEdit>;

@@ -15,7 +15,7 @@ use crate::edit::sequence;
 use crate::protocol::{Execute, random_id};
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::ClientAccess;
-use wellhead_session::identity::stored::is_same_definition;
+use wellhead_session::identity::is_same_definition;
 use wellhead_streams::edit::{MatchRules, OutputEdit, differs_in_unused_columns, output_edits};
 use wellhead_streams::plan::{Checked, SourceKind};
 use wellhead_streams::run::admin::Applications;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::{CLUSTER, Identity, Kind, Operation};
-use wellhead_session::identity::stored::StoredInsert;
+use wellhead_session::identity::StoredInsert;
 use wellhead_session::{Resolver, Scope, Topics};
 use wellhead_sql::syntax::Statement;
 use wellhead_streams::plan::Source;

@@ -7,7 +7,7 @@
 //! is paused or restores. The topic has none of these problems, and every table has one.
 //!
 //! The first lookup loads the topic. If it times out, the load continues, and the error has its
-//! progress. `wellhead sql` waits for as long as the load advances. A client's first lookup, and
+//! progress. A connection then scans the topic instead. A client's first lookup, and
 //! the first after a statement or `catch_up`, sees all earlier commits. It also waits up to 5 s for
 //! queries that are starting or behind.
 //!

@@ -145,25 +145,23 @@ fn mutated_statements_cause_no_panic() {
         }
         let script = mutated.join(" ");
         SimpleSelect::parse(&script);
-        for statement in crate::parse_script(&script).unwrap_or_default() {
-            assert_eq!(crate::parse_script(&statement.text).expect(&script).len(), 1, "{script}");
+        for statement in wellhead_session::parse_script(&script).unwrap_or_default() {
+            let again = wellhead_session::parse_script(&statement.text);
+            assert_eq!(again.expect(&script).len(), 1, "{script}");
         }
     }
 }
 
 #[test]
-fn only_an_edit_is_notable_and_only_an_unchanged_create_is_repeatable() {
+fn only_an_edit_is_notable() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
     assert!(!user.run(ORDERS).is_notable);
-    let repeated = user.client.execute_repeatable(ORDERS, TIMEOUT).unwrap();
-    assert_eq!(repeated[0].message, "orders is unchanged");
 
     let wider = ORDERS.replace("n int", "n int, note string");
-    let refused = user.client.execute_repeatable(&wider, TIMEOUT).unwrap_err();
+    let refused = user.client.execute(&wider, TIMEOUT).unwrap_err();
     assert!(refused.message().contains("already exists"), "{refused}");
-    let edit = crate::parse_script(&wider.replace("CREATE", "CREATE OR REPLACE")).unwrap();
-    assert!(user.client.execute_statement(&edit[0], TIMEOUT).unwrap().is_notable);
+    assert!(user.run(&wider.replace("CREATE", "CREATE OR REPLACE")).is_notable);
 }
 
 #[test]

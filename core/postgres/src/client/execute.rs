@@ -221,6 +221,7 @@ impl Client<'_> {
             Command::DiscardAll => {
                 settings.reset_all();
                 (self.statements, self.portals) = Default::default();
+                self.backend.discard_temporaries();
                 "DISCARD ALL"
             }
             Command::Ignored(tag) => tag,

@@ -33,7 +33,6 @@ pub struct FileReader {
     warnings: QueryWarnings,
     /// The open file, and how many of its unreadable rows were reported.
     current: Option<(Part, u64)>,
-    finished_bytes: u64,
 }
 
 impl FileReader {
@@ -43,7 +42,7 @@ impl FileReader {
         columns: Vec<usize>,
         warnings: QueryWarnings,
     ) -> FileReader {
-        FileReader { files, remaining, columns, warnings, current: None, finished_bytes: 0 }
+        FileReader { files, remaining, columns, warnings, current: None }
     }
 
     pub fn next_batch(&mut self) -> Result<Option<RecordBatch>> {
@@ -62,18 +61,11 @@ impl FileReader {
                 if batch.is_some() {
                     return Ok(batch);
                 }
-                self.finished_bytes += part.reader.progress().read();
                 self.current = None;
             }
             let Some(file) = self.remaining.next() else { return Ok(None) };
             self.current = Some((self.files.read(file, &self.columns)?, 0));
         }
-    }
-
-    /// The fraction of the set's bytes that it has read.
-    pub fn progress(&self) -> f64 {
-        let current = self.current.as_ref().map_or(0, |(part, _)| part.reader.progress().read());
-        (self.finished_bytes + current) as f64 / self.files.bytes().max(1) as f64
     }
 }
 

@@ -6,7 +6,7 @@ mod topic;
 
 pub use files::FileReader;
 pub use parquet::file_url;
-pub use topic::{TopicReader, TopicScan};
+pub use topic::TopicScan;
 
 use crate::scan::{EXTENSION, JSON, Topic, normal};
 use crate::warnings::QueryWarnings;
@@ -39,8 +39,6 @@ pub enum InputSource {
     Files(Arc<FileSet>),
     /// DataFusion reads these itself, and prunes their columns and row groups.
     Parquet(Vec<PathBuf>),
-    /// A table of the caller.
-    Frame,
 }
 
 /// What a name in FROM stands for.
@@ -71,12 +69,6 @@ impl Table {
             Arc::make_mut(&mut scan.topic).selection.as_of_ms = time_ms;
         }
         self
-    }
-
-    /// `beyond_int` names the unsigned columns that have a value of 2^63 or more.
-    pub fn frame(schema: SchemaRef, beyond_int: &[String]) -> Table {
-        let column = |f: &ArrowField| (f.name().clone(), column_type(f, beyond_int));
-        Table::new(schema.fields().iter().map(|f| column(f)).collect(), schema, InputSource::Frame)
     }
 
     /// A file, or those of a pattern. Ambiguities become warnings.
@@ -123,7 +115,7 @@ impl Table {
             key_len = if is_whole { key.len() } else { 0 };
         }
         let zoned = self.schema.fields().iter().filter(|field| {
-            matches!(self.source, InputSource::Frame | InputSource::Parquet(_))
+            matches!(self.source, InputSource::Parquet(_))
                 && matches!(field.data_type(), DataType::Timestamp(_, Some(_)))
         });
         let (name, columns) = (name.to_owned(), self.columns.clone());

@@ -4,10 +4,9 @@
 //! DataFusion resolves and coerces nothing. It runs the scans, joins, sorts, comparisons and plain
 //! aggregates. Any other expression becomes a [`Function`] that `wellhead-expr` evaluates.
 //!
-//! A column of Parquet or of a data frame keeps its Arrow type until a UDF reads it. So
-//! microseconds survive a filter, a join and COPY, and `microseconds` keeps them in arithmetic. A
-//! constant takes the Arrow type of its column if that loses nothing, so that the comparison prunes
-//! row groups.
+//! A column of Parquet keeps its Arrow type until a UDF reads it. So microseconds survive a filter,
+//! a join and COPY, and `microseconds` keeps them in arithmetic. A constant takes the Arrow type of
+//! its column if that loses nothing, so that the comparison prunes row groups.
 
 mod aggregate;
 mod asof;
@@ -65,7 +64,7 @@ pub fn translate(
     });
 
     let output = bound.query.output.iter().map(|id| &bound.columns[*id]);
-    let mut output: Vec<_> = output.map(|c| (c.name.clone(), c.ty.clone())).collect();
+    let output: Vec<_> = output.map(|c| (c.name.clone(), c.ty.clone())).collect();
     wellhead_sql::rules::one_off(&mut bound)?;
     let mut read = HashSet::new();
     let mut reads_headers = false;
@@ -94,7 +93,7 @@ pub fn translate(
         disabled_rule: None,
     };
 
-    let sql = translator.result(&bound.query, &mut output, export.as_ref())?;
+    let sql = translator.result(&bound.query, &output)?;
     tracing::debug!("{sql}");
     translator.confirm_skipping();
     let Translator {

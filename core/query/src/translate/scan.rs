@@ -2,7 +2,7 @@
 
 use super::Translator;
 use super::rows::{Block, Rows};
-use super::value::{Origin, Value, identifier};
+use super::value::{Value, identifier};
 use crate::input::{Input, InputSource, Table};
 use crate::output::needs_export;
 use arrow_schema::DataType;
@@ -85,13 +85,7 @@ impl Translator<'_> {
     fn stored(&mut self, table: &Table, name: &str, ty: &SqlType) -> Result<Value> {
         let missing = || Error::invalid_arg(format!("there is no column \"{name}\""));
         let (_, field) = table.schema.column_with_name(name).ok_or_else(missing)?;
-        let origin = match table.source {
-            InputSource::Frame => Origin::Frame,
-            InputSource::Files(_) => Origin::File,
-            InputSource::Parquet(_) => Origin::Parquet,
-            InputSource::Topic(_) => Origin::Topic,
-        };
-        let value = Value { origin, ..Value::new(identifier(name), field.data_type().clone()) };
+        let value = Value::new(identifier(name), field.data_type().clone());
         if let (InputSource::Topic(scan), SqlType::Date) = (&table.source, ty)
             && scan.topic.source.fields.iter().any(|field| field.name == name)
         {
@@ -99,7 +93,7 @@ impl Translator<'_> {
             let time = self.define(value, SqlType::Timestamp);
             return self.scalar(&call("date_trunc", [lit("day"), time]));
         }
-        if (origin, ty) == (Origin::File, &SqlType::Time) {
+        if let (InputSource::Files(_), SqlType::Time) = (&table.source, ty) {
             let text = Typed::new(self.define(value, SqlType::Time), SqlType::Time);
             return self.scalar(&scanned(text).expr);
         }

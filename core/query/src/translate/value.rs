@@ -21,23 +21,11 @@ pub struct Value {
     pub ty: DataType,
     /// An array of one element.
     pub constant: Option<ArrayRef>,
-    pub origin: Origin,
-}
-
-/// Whether a value is passed through from a table, which decides its form in a data frame.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Origin {
-    Computed,
-    Topic,
-    Parquet,
-    /// Any other file.
-    File,
-    Frame,
 }
 
 impl Value {
     pub fn new(sql: impl Into<String>, ty: DataType) -> Value {
-        Value { sql: sql.into(), ty, constant: None, origin: Origin::Computed }
+        Value { sql: sql.into(), ty, constant: None }
     }
 
     pub fn bool(sql: impl Into<String>) -> Value {
@@ -48,9 +36,9 @@ impl Value {
         Value::new(sql, DataType::Int64)
     }
 
-    /// Another value of the same type and origin.
+    /// Another value of the same type.
     pub fn with_sql(&self, sql: impl Into<String>) -> Value {
-        Value { origin: self.origin, ..Value::new(sql, self.ty.clone()) }
+        Value::new(sql, self.ty.clone())
     }
 
     /// Arrow's cast, to a type that is not nested.

@@ -6,7 +6,7 @@ use super::protocol::{
     Projection, QueryState, ReadWarnings, Rebuild, Status, needs_local_engine, out_of_date,
 };
 use super::script::{self, parse_script, read_files};
-use super::{StatementResult, local_queries, pull, response};
+use super::{StatementResult, pull, response};
 use crate::compat::server_text::{effect, staleness_of};
 use crate::connection::{interrupted, note_change};
 use serde::de::DeserializeOwned;
@@ -101,32 +101,6 @@ impl Client {
         (0..script.len()).map(|at| self.execute_parsed(&script, at, timeout)).collect()
     }
 
-    /// Like [`Client::execute`], but accepts a CREATE that repeats the stored definition.
-    #[doc(hidden)]
-    pub fn execute_repeatable(
-        &self,
-        script: &str,
-        timeout: Duration,
-    ) -> Result<Vec<StatementResult>> {
-        let script = parse_script(script)?;
-        let execute = |at| match self.execute_parsed(&script, at, timeout) {
-            Err(e) if e.code == Code::INVALID_ARG => self.unchanged(&script[at], timeout).ok_or(e),
-            result => result,
-        };
-        (0..script.len()).map(execute).collect()
-    }
-
-    /// The result of a CREATE with OR REPLACE, if that would change nothing.
-    fn unchanged(&self, create: &Parsed, timeout: Duration) -> Option<StatementResult> {
-        let split = create.text.split_at_checked("CREATE".len());
-        let (_, rest) = split.filter(|(verb, _)| verb.eq_ignore_ascii_case("CREATE"))?;
-        let executed = self.request_dry_run(&format!("CREATE OR REPLACE{rest}"), timeout).ok()?;
-        // The first line is the title of the dry run.
-        let line = executed.message.lines().nth(1)?.to_owned();
-        (effect(&executed) == Effect::Unchanged)
-            .then(|| StatementResult::new(line, None, Vec::new()))
-    }
-
     /// Rebuilds the queries that read a topic whose records were replaced. Returns a report.
     #[doc(hidden)]
     pub fn rebuild_readers(
@@ -155,14 +129,10 @@ impl Client {
 
     /// Reports what a script would create, keep, migrate or rebuild, like EXPLAIN SCRIPT.
     pub fn dry_run(&self, script: &str, timeout: Duration) -> Result<StatementResult> {
-        StatementResult::from_statement(self.request_dry_run(script, timeout)?)
-    }
-
-    fn request_dry_run(&self, script: &str, timeout: Duration) -> Result<Executed> {
         let statements = parse_script(script)?;
         let files = statements.iter().map(|s| read_files(&s.statement)).collect::<Result<_>>()?;
         let request = ClientRequest::DryRun { script: script.to_owned(), files };
-        self.call(request, Deadline::after(timeout))
+        StatementResult::from_statement(self.call(request, Deadline::after(timeout))?)
     }
 
     /// Executes `script[at]`. An edit takes the new definitions of its dependents from the script.
@@ -176,9 +146,8 @@ impl Client {
         let deadline = Deadline::after(timeout);
         let result = match statement {
             Statement::ExplainScript(explained) => return self.dry_run(explained, timeout),
-            Statement::OneOff { query, .. } => match pull::parse(text) {
+            Statement::OneOff { .. } => match pull::parse(text) {
                 Some(lookup) => self.lookup(lookup, deadline),
-                None if pull::is_as_of(text) => self.pull_as_of(query, timeout),
                 None => Err(needs_local_engine(
                     "a pull query selects columns of one table by comparing its key with literals",
                 )),
@@ -240,12 +209,6 @@ impl Client {
         Ok(self.fetch_warnings(None, deadline)?.lines)
     }
 
-    /// Like [`Client::catch_up`], but only for the queries that feed these topics.
-    pub fn catch_up_topics(&self, topics: &BTreeSet<String>, timeout: Duration) -> Result<()> {
-        log_warnings(&self.await_writers(topics, Deadline::after(timeout))?);
-        Ok(())
-    }
-
     /// Waits until a projection has committed the results of an event store's version. Later reads
     /// of this client, and of this process's connections, include them.
     ///
@@ -283,9 +246,7 @@ impl Client {
     /// Waits for the queries that feed these topics. Returns the warnings for their reader.
     pub(crate) fn prepare_read(&self, topics: &BTreeSet<String>, timeout: Duration) -> Vec<String> {
         let warnings = self.await_writers(topics, Deadline::after(timeout));
-        let local =
-            local_queries::warnings(&self.admin, &self.registry_properties, topics, timeout);
-        [warnings.unwrap_or_else(|e| vec![out_of_date(e.message())]), local].concat()
+        warnings.unwrap_or_else(|e| vec![out_of_date(e.message())])
     }
 
     /// The warnings for a reader that does not wait for queries. It needs no catalog, so it gets
@@ -293,9 +254,7 @@ impl Client {
     #[doc(hidden)]
     pub fn read_warnings(&self, topics: &BTreeSet<String>, timeout: Duration) -> Vec<String> {
         let deadline = Deadline::after(timeout.min(STATUS_WAIT));
-        let local =
-            local_queries::warnings(&self.admin, &self.registry_properties, topics, timeout);
-        [self.fetch_warnings(Some(topics), deadline).unwrap_or_default().lines, local].concat()
+        self.fetch_warnings(Some(topics), deadline).unwrap_or_default().lines
     }
 
     fn await_writers(&self, topics: &BTreeSet<String>, deadline: Deadline) -> Result<Vec<String>> {
@@ -325,10 +284,7 @@ impl Client {
             }
         }
 
-        let warnings = unless_stopped(self.settled_warnings(topics, Deadline::after(timeout))?)?;
-        let local =
-            local_queries::warnings(&self.admin, &self.registry_properties, topics, timeout);
-        Ok([warnings, local].concat())
+        unless_stopped(self.settled_warnings(topics, Deadline::after(timeout))?)
     }
 
     /// Fails if a query that feeds these topics is stopped.

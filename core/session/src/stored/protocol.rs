@@ -64,7 +64,7 @@ pub fn try_again(why: impl Into<String>) -> Error {
 
 /// The error for a statement that needs a local query engine.
 pub fn needs_local_engine(why: impl std::fmt::Display) -> Error {
-    let text = format!("{why}; `wellhead sql --server` runs such a statement in the command");
+    let text = format!("{why}; a connection runs such a statement");
     Error::new(Code::NOT_IMPLEMENTED, text)
 }
 

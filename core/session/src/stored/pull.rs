@@ -48,12 +48,6 @@ pub fn needs_no_conversion(lookup: &Lookup, found: &FoundRows) -> bool {
     })
 }
 
-/// Whether it is a pull query with FOR SYSTEM_TIME AS OF.
-pub fn is_as_of(statement: &str) -> bool {
-    SimpleSelect::parse_as_of(statement)
-        .is_some_and(|select| select.filter.iter().all(|e| conditions(e).is_some()))
-}
-
 fn conditions(filter: &Expr) -> Option<Vec<Condition>> {
     let Expr::Call { name, args } = filter else { return None };
     match (name.as_str(), args.as_slice()) {

@@ -4,8 +4,8 @@ use super::protocol::{Executed, FoundRows, to_json};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use wellhead_base::{Code, Error, Result};
 use wellhead_streams::logical::SqlType;
-use wellhead_streams::state::rows::{self, Layout, Rows};
-use wellhead_streams::{Chunk, Field, Format, Schema};
+use wellhead_streams::state::rows::{self, Layout};
+use wellhead_streams::{Chunk, Format, Schema};
 
 /// What the cluster returns for a statement or a pull query.
 #[derive(Clone, Debug)]
@@ -25,20 +25,6 @@ pub struct StatementResult {
 impl StatementResult {
     pub(super) fn new(message: String, rows: Option<Chunk>, types: Vec<SqlType>) -> Self {
         StatementResult { message, rows, types, is_notable: false }
-    }
-
-    /// `{"message":"","columns":[{"name":"n","type":"int"}],"rows":[{"n":1}]}`. Rows are written as
-    /// by the format `json`.
-    pub fn to_json(&self) -> Result<String> {
-        let mut encoded = Rows::default();
-        let fields: &[Field] = self.rows.as_ref().map_or(&[], |chunk| chunk.schema.fields());
-        if let Some(chunk) = &self.rows {
-            let mut encoder = Format::Json.encoder(fields)?;
-            encoder.encode(&chunk.columns, &mut encoded.bytes, &mut encoded.ends)?;
-        }
-        let rows = encoded.iter().map(String::from_utf8_lossy).collect::<Vec<_>>().join(",");
-        let (message, columns) = (to_json(&self.message), to_json(&fields));
-        Ok(format!(r#"{{"message":{message},"columns":{columns},"rows":[{rows}]}}"#))
     }
 
     pub(super) fn from_statement(executed: Executed) -> Result<StatementResult> {

@@ -13,6 +13,8 @@ use wellhead_expr::expr::text::{DefaultResolver, ExprConverter, nested_type};
 use wellhead_expr::expr::{Expr, PROCTIME, PSEUDO, Scalar, col};
 use wellhead_expr::sql::names;
 
+const CONNECTION_ONLY: &str = "only a connection has temporary declarations";
+
 /// Object types of other databases, each with a hint.
 const UNSUPPORTED_OBJECTS: [(&str, &str); 8] = [
     ("SINK", STORED_ONLY),
@@ -20,11 +22,8 @@ const UNSUPPORTED_OBJECTS: [(&str, &str); 8] = [
     ("DATABASE", "the cluster is the only database: select it with --bootstrap"),
     ("SCHEMA", "there are no schemas, but topic names may contain dots"),
     ("INDEX", "a table is indexed by its KEY, and there are no other indexes"),
-    ("TEMP", "definitions always end with the session, and their topics remain: omit TEMP"),
-    (
-        "TEMPORARY",
-        "definitions always end with the session, and their topics remain: omit TEMPORARY",
-    ),
+    ("TEMP", CONNECTION_ONLY),
+    ("TEMPORARY", CONNECTION_ONLY),
     (
         "TOPIC",
         "use CREATE STREAM name (column type, ...) WITH (partitions = 1), or `wellhead topic \
@@ -79,11 +78,7 @@ impl TokenCursor<'_> {
         let other = UNSUPPORTED_OBJECTS
             .iter()
             .find(|(w, _)| self.at_word(w))
-            .map(|(word, hint)| match self.postgres {
-                Some(_) if word.starts_with("TEMP") => "every table is stored: DROP it afterwards",
-                _ => hint,
-            })
-            .map_or_default(|hint| format!("; {hint}"));
+            .map_or_default(|(_, hint)| format!("; {hint}"));
         Err(self.unexpected(format!("expected STREAM or TABLE after {after}{other}")))
     }
 
@@ -94,7 +89,8 @@ impl TokenCursor<'_> {
         }
         self.create_body()
     }
-    fn create_body(&mut self) -> Result<Statement> {
+
+    pub(super) fn create_body(&mut self) -> Result<Statement> {
         let view = self.accept_view();
         let materialized = !view && self.accept_all(&["MATERIALIZED", "VIEW"]);
         let mut kind = if view {

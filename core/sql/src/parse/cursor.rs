@@ -240,6 +240,14 @@ pub fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
+/// A name as an identifier, quoted only if necessary.
+pub fn name(name: &str) -> String {
+    if is_clause_keyword(name) {
+        return quoted(name);
+    }
+    std::fmt::from_fn(|f| wellhead_expr::expr::ident(name, f)).to_string()
+}
+
 /// Converts a line and column to a byte offset.
 pub fn offset(text: &str, at: Location) -> usize {
     let line = text

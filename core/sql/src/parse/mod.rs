@@ -14,8 +14,8 @@ pub(crate) mod window_table;
 
 pub use constraints::{parse_constraints, with_column};
 pub(crate) use cursor::is_word;
-pub use cursor::{is_clause_keyword, offset, quoted};
+pub use cursor::{is_clause_keyword, name, offset, quoted};
 pub use query::parse_query;
-pub use settings::{begins_with_dialect, parse_connection_script};
+pub use settings::parse_connection_script;
 pub use statement::{Grammar, is_complete, parse_script};
 pub use stored::SimpleSelect;

@@ -114,6 +114,6 @@ mod tests {
             assert!(e.message().contains(expected), "{body}: {e}");
         }
         let e = parse_script(&format!("{HEAD} {TABLE} END"), Grammar::Prompt).unwrap_err();
-        assert!(e.message().contains("wellhead sql --server"), "{e}");
+        assert!(e.message().contains("run it on a connection"), "{e}");
     }
 }

@@ -1,11 +1,11 @@
-//! Parses a connection's script, in which SET changes the dialect of the statements after it.
+//! Parses a connection's script, in which SET changes the dialect of the statements after it, and
+//! declarations may be temporary.
 
-use super::cursor::{TokenCursor, is_word};
+use super::cursor::TokenCursor;
 use super::statement::Grammar;
 use crate::Postgres;
 use crate::syntax::{Parsed, Statement};
-use sqlparser::dialect::PostgreSqlDialect;
-use sqlparser::tokenizer::{Token, Tokenizer};
+use sqlparser::tokenizer::Token;
 use wellhead_base::{Error, Result};
 use wellhead_expr::expr::Scalar;
 
@@ -25,16 +25,36 @@ pub fn parse_connection_script(script: &str, dialect: Option<&Postgres>) -> Resu
     }
 }
 
-/// Whether the first statement is SET dialect.
-pub fn begins_with_dialect(script: &str) -> bool {
-    let words = Tokenizer::new(&PostgreSqlDialect {}, script).tokenize().unwrap_or_default();
-    let mut words = words.iter().filter(|token| !matches!(token, Token::Whitespace(_)));
-    ["SET", "dialect"].iter().all(|word| words.next().is_some_and(|token| is_word(token, word)))
-}
-
 impl TokenCursor<'_> {
+    pub fn connection_statement(&mut self) -> Result<Statement> {
+        match self.setting()? {
+            Some(setting) => Ok(setting),
+            None => self.temporary()?.map_or_else(|| self.cluster_statement(), Ok),
+        }
+    }
+
+    /// None for any other statement.
+    fn temporary(&mut self) -> Result<Option<Statement>> {
+        let mut accept = |head: &[&str]| {
+            ["TEMPORARY", "TEMP"].iter().any(|word| self.accept_all(&[head, &[word]].concat()))
+        };
+        let replaces = accept(&["CREATE", "OR", "REPLACE"]);
+        if !replaces && !accept(&["CREATE"]) {
+            return Ok(None);
+        }
+
+        let create @ Statement::Create { .. } = self.create_body()? else {
+            return Err(Error::invalid_arg(
+                "the result of a query cannot be temporary: use CREATE TEMPORARY VIEW, or omit \
+                 TEMPORARY to store it",
+            ));
+        };
+        let create = if replaces { Statement::Replace(Box::new(create)) } else { create };
+        Ok(Some(Statement::Temporary(Box::new(create))))
+    }
+
     /// Parses SET, or SHOW of a setting.
-    pub fn setting(&mut self) -> Result<Option<Statement>> {
+    fn setting(&mut self) -> Result<Option<Statement>> {
         if self.accept_all(&["SHOW", "dialect"]) {
             return show("dialect", if self.postgres.is_some() { "postgres" } else { "classic" });
         }

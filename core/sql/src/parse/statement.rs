@@ -17,7 +17,7 @@ pub enum Grammar {
     Prompt,
     /// As at the prompt, with sinks, PAUSE and RESUME.
     Cluster,
-    /// Those and SET.
+    /// Those, SET and CREATE TEMPORARY.
     Connection,
 }
 
@@ -44,14 +44,14 @@ pub fn is_complete(text: &str) -> bool {
 const STATEMENTS: [&str; 8] =
     ["CREATE", "SELECT", "INSERT", "SHOW", "DESCRIBE", "DROP", "EXPLAIN", "TERMINATE"];
 
-pub(super) const STORED_ONLY: &str = "it needs the cluster's catalog; use `wellhead sql --server`";
+pub(super) const STORED_ONLY: &str = "it needs the cluster's catalog; run it on a connection";
 
 /// Statements of other databases, each with a hint.
 const UNSUPPORTED_STATEMENTS: [(&str, &str); 21] = [
     ("PAUSE", STORED_ONLY),
     ("RESUME", STORED_ONLY),
-    ("SKIP", "it needs `wellhead sql --server`; otherwise set the property dead.letter.skip"),
-    ("REPLAY", "it needs `wellhead sql --server`; otherwise set the property dead.letter.replay"),
+    ("SKIP", "it needs a connection; otherwise set the property dead.letter.skip"),
+    ("REPLAY", "it needs a connection; otherwise set the property dead.letter.replay"),
     ("UPDATE", "records are immutable; INSERT a row with the same key into the table"),
     (
         "DELETE",
@@ -109,9 +109,7 @@ impl TokenCursor<'_> {
                 Grammar::Application => self.statement(),
                 Grammar::Prompt => self.prompt_statement(),
                 Grammar::Cluster => self.cluster_statement(),
-                Grammar::Connection => self
-                    .setting()
-                    .and_then(|found| found.map_or_else(|| self.cluster_statement(), Ok)),
+                Grammar::Connection => self.connection_statement(),
             };
             let statement = statement.map_err(|e| {
                 self.unsupported_syntax(start).unwrap_or_else(|| position.annotate(&e))

@@ -21,16 +21,6 @@ pub struct SimpleSelect {
 impl SimpleSelect {
     /// None for any other statement.
     pub fn parse(text: &str) -> Option<SimpleSelect> {
-        SimpleSelect::parse_with(text, false)
-    }
-
-    /// The same for a statement that has FOR SYSTEM_TIME AS OF after its table.
-    #[doc(hidden)]
-    pub fn parse_as_of(text: &str) -> Option<SimpleSelect> {
-        SimpleSelect::parse_with(text, true)
-    }
-
-    fn parse_with(text: &str, has_time: bool) -> Option<SimpleSelect> {
         let mut t = TokenCursor::new(text).ok()?;
         t.expect("SELECT").ok()?;
         let mut columns = Vec::new();
@@ -41,9 +31,6 @@ impl SimpleSelect {
         }
         t.expect("FROM").ok()?;
         let (table, mut filter, mut limit) = (t.name("a table").ok()?, None, None);
-        if has_time {
-            t.accept_all(&["FOR", "SYSTEM_TIME", "AS", "OF"]).then(|| t.parse_expr())?.ok()?;
-        }
         if t.accept("WHERE") {
             let tree = t.parse_expr().ok()?;
             filter = Some(ExprConverter::new(t.source, &DefaultResolver).expr(&tree).ok()?);

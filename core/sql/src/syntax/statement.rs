@@ -123,6 +123,8 @@ pub enum Statement {
     },
     /// A connection's SET, with the dialect that results.
     Set(Option<Postgres>),
+    /// CREATE TEMPORARY, with its `Create` or the `Replace` of one. Only its connection knows it.
+    Temporary(Box<Statement>),
 }
 
 impl Statement {
@@ -157,7 +159,7 @@ impl Statement {
     /// The options of the stream or table that it creates, also under EXPLAIN.
     pub fn relation_options(&self) -> &[(String, Scalar)] {
         match self.body() {
-            Statement::DryRun(inner) => inner.relation_options(),
+            Statement::DryRun(inner) | Statement::Temporary(inner) => inner.relation_options(),
             Statement::Create { with, .. } | Statement::CreateAs { with, .. } => with,
             _ => &[],
         }

@@ -17,8 +17,6 @@ pub(super) struct CatalogObject {
     pub queried: bool,
     /// For CREATE ... AS: the event time column, which its topic has as the record timestamp.
     pub time: Option<String>,
-    /// For CREATE ... AS: its grace period is that of its sources.
-    pub inherits_grace: bool,
     /// DROP accepts it as a table, also if it is a stream.
     pub materialized: bool,
     /// The query of a view, or the one that adds computed columns.
@@ -42,7 +40,6 @@ impl CatalogObject {
             schema,
             queried: false,
             time: None,
-            inherits_grace: false,
             materialized: false,
             definition: None,
             declaration: None,

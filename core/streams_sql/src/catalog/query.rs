@@ -81,10 +81,9 @@ impl Catalog {
             sink: Some(sink),
             grace_ms: grace_ms.unwrap_or(r.grace_ms),
         };
-        let (time, inherits_grace) = (self.time_of(plan, r.node).or(r.time), grace_ms.is_none());
+        let time = self.time_of(plan, r.node).or(r.time);
         Ok(CatalogObject {
             time,
-            inherits_grace,
             types,
             instants,
             materialized: is_view,

@@ -148,15 +148,15 @@ impl Catalog {
                     return Ok(QueryResult::Done(format!("{name} does not exist")));
                 }
                 if *delete_topic {
-                    return Err(cli_only("DELETE TOPIC"));
+                    return Err(connection_only("DELETE TOPIC"));
                 }
                 self.drop_object(*kind, name)
             }
 
-            Statement::Values { .. } => Err(cli_only("INSERT INTO ... VALUES")),
-            Statement::OneOff { .. } => Err(cli_only("a one-off query")),
-            Statement::Terminate(_) => Err(cli_only("TERMINATE")),
-            _ => Err(Error::invalid_arg("this statement needs `wellhead sql --server`")),
+            Statement::Values { .. } => Err(connection_only("INSERT INTO ... VALUES")),
+            Statement::OneOff { .. } => Err(connection_only("a one-off query")),
+            Statement::Terminate(_) => Err(connection_only("TERMINATE")),
+            _ => Err(Error::invalid_arg("this statement needs a connection")),
         }
     }
 
@@ -164,8 +164,8 @@ impl Catalog {
         let streams = match what {
             Show::Streams => true,
             Show::Tables => false,
-            Show::Topics => return Err(cli_only("SHOW TOPICS")),
-            Show::Queries => return Err(cli_only("SHOW QUERIES")),
+            Show::Topics => return Err(connection_only("SHOW TOPICS")),
+            Show::Queries => return Err(connection_only("SHOW QUERIES")),
         };
         let is_table =
             |o: &CatalogObject| o.kind != Kind::Stream || o.materialized && o.declaration.is_some();
@@ -243,9 +243,9 @@ impl Catalog {
     }
 }
 
-fn cli_only(what: &str) -> Error {
+fn connection_only(what: &str) -> Error {
     Error::invalid_arg(format!(
-        "{what} is only supported at the prompt, `wellhead sql`, and not in an application"
+        "{what} is only supported on a connection, and not in an application"
     ))
 }
 

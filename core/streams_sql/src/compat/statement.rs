@@ -97,6 +97,7 @@ pub(super) fn convert(statement: syntax::Statement) -> Command {
         | S::DropWithData { .. }
         | S::CreatePipeline(_)
         | S::DropPipeline { .. }
+        | S::Temporary(_)
         | S::Set(_) => {
             return Command::Explain(String::new());
         }

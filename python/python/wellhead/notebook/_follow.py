@@ -6,14 +6,14 @@ ones, of a table those that hold. Does not own: how they are shown.
 
 import time
 from collections import deque
+from contextlib import ExitStack
 from typing import Any, Callable, Deque, Dict, List, Optional, Sequence, Tuple
 
 import pyarrow as pa  # type: ignore[import-untyped,import-not-found,unused-ignore]
 
 from .._frames import with_index_columns
-from .._session import Session
 from .._dropped import DroppedRecords, left_out
-from .._wellhead import _Query, _Script
+from .._wellhead import _Query
 from ..streams._frame import Frame
 
 #: Rows of a stream that are kept: its last ones.
@@ -24,13 +24,11 @@ _TRUNCATED = f"older rows were discarded: a live view keeps about the last {KEPT
 class Rows:
     """Rows of a query that goes on. `close()` leaves nothing behind."""
 
-    def __init__(self, script: _Script, session: Session) -> None:
-        if not script.is_continuous():
-            raise ValueError("a live view needs a SELECT statement")
-        #: Keeps an embedded broker open.
-        self._session: Optional[Session] = session
-        self._query: _Query = session.execute(script)["query"]
-        self.warnings = session.warnings
+    def __init__(self, query: _Query) -> None:
+        #: What closes after the query.
+        self.resources = ExitStack()
+        self._query = query
+        self.warnings = query.warnings()
         self._key = self._query.key()
         self._latest: Dict[str, Tuple[Any, ...]] = {}
         self._last: Deque[Frame] = deque()
@@ -89,7 +87,7 @@ class Rows:
 
     def close(self) -> None:
         self._query.close()
-        self._session = None
+        self.resources.close()
 
 
 class Polled:

@@ -4,17 +4,18 @@ Owns: when a view ends (an interrupt, a time, a number of rows), that its last s
 screen, and that what it opened is closed by then.
 """
 
+import json
 import sys
 import time
 from typing import Any, Callable, Optional, Sequence
 
 from .. import _large
-from .._broker import Bootstrap
-from .._parameters import encode
+from .._broker import Bootstrap, nearest_cluster
+from .._connection import Connection
+from .._dbapi_errors import translated
+from .._parameters import Parameters, encode_for_connection
 from .._progress import notebook_display
-from .._session import Session
-from .._topic_table import TopicTable, _Cluster, quoted
-from .._wellhead import _placeholders, _Script
+from .._topic_table import TopicTable, quoted
 from ._answer import SHOWN, QueryResult
 from ._follow import Polled, Rows
 from ._plot import Columns, Plot
@@ -63,7 +64,7 @@ def live(
     rows: Optional[int] = None,
     every: float = 0.5,
     bootstrap: Optional[Bootstrap] = None,
-    **tables: Any,
+    params: Parameters = None,
 ) -> QueryResult:
     """Displays a table as it changes, and returns its last state.
 
@@ -71,10 +72,10 @@ def live(
 
     `what` is a continuous query, a topic name, a table of a running streams application, or a
     function that returns a table. The view refreshes at intervals of `every` seconds until the cell
-    is interrupted or the `seconds` or `rows` limit is reached. `tables` binds names in the query,
-    and `params=` its placeholders, as in `wellhead.sql`.
+    is interrupted or the `seconds` or `rows` limit is reached. `params` has the values of the query's
+    placeholders.
     """
-    return follow(opened(what, bootstrap, tables), _Table(), seconds, rows, every)
+    return follow(opened(what, bootstrap, params), _Table(), seconds, rows, every)
 
 
 def plot(
@@ -89,7 +90,7 @@ def plot(
     rows: Optional[int] = None,
     every: float = 0.5,
     bootstrap: Optional[Bootstrap] = None,
-    **tables: Any,
+    params: Parameters = None,
 ) -> QueryResult:
     """Like `live`, but displays a plot. `what` may also be the result of a cell.
 
@@ -98,26 +99,60 @@ def plot(
     and `by=[]` draws one series. `kind` is "line", "bar" or "scatter". For a custom matplotlib
     plot, pass `draw(axes, result)`.
     """
-    if hasattr(by, "__arrow_c_stream__"):  # In 0.3.0 this keyword could name a table.
-        tables["by"], by = by, None
     picture = Plot(x, y, by, kind, draw)
     if isinstance(what, QueryResult):
         return plot_once(what, picture)
-    return follow(opened(what, bootstrap, tables), picture, seconds, rows, every)
+    return follow(opened(what, bootstrap, params), picture, seconds, rows, every)
 
 
-def opened(what: Any, bootstrap: Optional[Bootstrap], tables: Any, timeout: float = 30.0) -> Any:
+def started(connection: Connection, script: str, params: Parameters) -> Optional[Rows]:
+    """None, and runs nothing, unless the script ends with a query with EMIT."""
+    with translated():
+        query = connection._open().follow(script, encode_for_connection(params))
+    return None if query is None else Rows(query)
+
+
+def _of_topic(table: TopicTable) -> Rows:
+    topic = table._topic
+    if topic.as_of_ms is not None:
+        raise ValueError(f"{table.name} has as_of, so it does not change")
+    connection = Connection(dict(topic.cluster.properties()))
+    if not topic.is_view:
+        columns = list(topic.columns.items())
+        connection._open().declare_topic(table.name, json.dumps(topic.source), columns)
+    return _on_own(connection, f"SELECT * FROM {quoted(table.name)}", None)
+
+
+def _on_own(connection: Connection, text: str, params: Parameters) -> Rows:
+    """The connection closes with the rows."""
+    try:
+        rows = _of_text(connection, text, params)
+    except BaseException:
+        connection.close()
+        raise
+    rows.resources.callback(connection.close)
+    return rows
+
+
+def _of_text(connection: Connection, text: str, params: Parameters) -> Rows:
+    if not any(c.isspace() for c in text.strip()):
+        text = f"SELECT * FROM {quoted(text.strip())}"
+    rows = started(connection, text, params)
+    rows = rows or started(connection, text.rstrip("; \n") + "\nEMIT CHANGES", params)
+    if rows is None:
+        raise ValueError("a live view needs a SELECT statement")
+    return rows
+
+
+def opened(what: Any, bootstrap: Optional[Bootstrap], params: Parameters) -> Any:
     """Whatever can be looked at again and again."""
     if isinstance(what, TopicTable):
-        what, tables = "it", {"it": what}
+        return _of_topic(what)
     if isinstance(what, str):
-        one_word = not any(c.isspace() for c in what.strip())
-        text = f"SELECT * FROM {quoted(what.strip())}" if one_word else what
-        params = encode(tables.pop("params", None) if _placeholders(text) else None)
-        script = _Script(text, params)
-        if script.one_off() is not None:
-            script = _Script(text.rstrip("; \n") + "\nEMIT CHANGES", params)
-        return Rows(script, Session(_Cluster(bootstrap, {}), tables, timeout))
+        at = nearest_cluster() if bootstrap is None else bootstrap
+        if isinstance(at, Connection):
+            return _of_text(at, what, params)
+        return _on_own(Connection(at), what, params)
     if callable(what):
         return Polled(what)
     if hasattr(what, "frame"):  # a table of streams

@@ -144,11 +144,9 @@ class Frame:
         """A tuple for each row."""
         return list(zip(*(self.column(n).to_pylist() for n in self.column_names)))
 
-    def to_pyarrow(self) -> Any:
+    def to_arrow(self) -> Any:
         """A `pyarrow.Table`. ImportError without pyarrow."""
         return _large.pyarrow.table(self)
-
-    to_arrow = to_pyarrow
 
     def to_polars(self) -> Any:
         """A `polars.DataFrame`. ImportError without polars."""
@@ -157,7 +155,7 @@ class Frame:
     def to_pandas(self) -> Any:
         """A `pandas.DataFrame`. ImportError without pandas and pyarrow."""
         _large.pandas  # noqa: B018 - whoever lacks it is told its name and not pyarrow's
-        return self.to_pyarrow().to_pandas()
+        return self.to_arrow().to_pandas()
 
     def __arrow_c_stream__(self, requested_schema: Optional[object] = None) -> object:
         return self._native.__arrow_c_stream__(requested_schema)

@@ -569,7 +569,7 @@ class Table(_Kept):
 
     def to_arrow(self) -> Any:
         """Returns `frame()` as a `pyarrow.Table`."""
-        return self.frame().to_pyarrow()
+        return self.frame().to_arrow()
 
     def to_polars(self) -> Any:
         """Returns `frame()` as a `polars.DataFrame`."""

@@ -68,7 +68,7 @@ def callback(
     def by_column(batch: _Frame) -> _Frame:
         from .._large import pyarrow
 
-        column = loop.resolve(fn(*Frame(batch).to_pyarrow().columns))
+        column = loop.resolve(fn(*Frame(batch).to_arrow().columns))
         return native(pyarrow.table({"result": column}), result)
 
     return by_column if arrow else by_row

@@ -2,17 +2,9 @@
 import { time } from "./format";
 import type { SqlColumn } from "./types";
 
-export type Dialect = "postgres" | "classic";
-export const asDialect = (name?: string): Dialect => (name === "classic" ? name : "postgres");
-
 export interface Script {
   sql: string;
-  dialect: Dialect;
 }
-
-/** A stored statement ends with a clause, unless its dialect is the classic one. */
-export const dialectOf = (statement: string): Dialect =>
-  /\nUSING DIALECT postgres( TIME ZONE '[^']*')?$/.test(statement) ? "postgres" : "classic";
 
 export const KEYWORDS = new Set(
   `all and as asc between by case cast changes constraint create cross delete desc describe distinct
@@ -20,7 +12,7 @@ export const KEYWORDS = new Set(
   interval into is join key left like limit not null on or order over partition pause primary qualify
   replace resume right select show sink stream table then true tumble union using values view
   watermark when where window with within alter check conflict default materialized returning set
-  truncate update pipeline begin`.split(/\s+/),
+  temporary truncate update pipeline begin`.split(/\s+/),
 );
 
 /** The other words that PostgreSQL reserves, and the functions that FROM can call. */
@@ -52,7 +44,7 @@ export function cellText(column: SqlColumn, cell: string): string {
     .replace("Z", "+00");
 }
 
-/** A name as both dialects read it. */
+/** A name, quoted if necessary. */
 export function identifier(name: string): string {
   const word = name.toLowerCase();
   const isPlain = /^[a-z_]\w*$/.test(word) && !KEYWORDS.has(word) && !RESERVED.has(word);

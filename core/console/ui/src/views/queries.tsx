@@ -9,8 +9,7 @@ import { call, own } from "../lib/api";
 import { count, type Maybe, rate, time, UNKNOWN } from "../lib/format";
 import { type Counter, useApi, useRates } from "../lib/hooks";
 import { href } from "../lib/router";
-import { asDialect, dialectOf, identifier } from "../lib/sql";
-import { confirmScript, DialectSelect } from "./sql-apply";
+import { confirmScript } from "./sql-apply";
 
 interface Definition {
   name: string;
@@ -74,10 +73,9 @@ export function Queries() {
       label="Create query"
       submit="Review"
       primary
-      run={async ({ sql = "", dialect }) => confirmScript({ sql, dialect: asDialect(dialect) })}
+      run={async ({ sql = "" }) => confirmScript({ sql })}
     >
       <Field label="Statements" name="sql" rows={8} placeholder={example} required />
-      <DialectSelect />
     </Action>
   );
   return (
@@ -209,11 +207,7 @@ export function Query({ name, view }: { name: string; view: string }) {
               {query.statement && (
                 <Section
                   title="Statement"
-                  actions={
-                    <span class="muted">
-                      Dialect {dialectOf(query.statement)} · Owned by {query.owner}
-                    </span>
-                  }
+                  actions={<span class="muted">Owned by {query.owner}</span>}
                 >
                   <Code text={query.statement} language="sql" />
                 </Section>
@@ -234,20 +228,23 @@ export function Query({ name, view }: { name: string; view: string }) {
 }
 
 function Controls({ name, state }: Definition) {
-  const run = (verb: string) => async () => {
-    // Unlike sql/execute, this route works while queries take all slots.
-    const sql = `${verb} ${identifier(name)}`;
-    return (await call<{ messages: string[] }>("sql/apply", { sql })).messages.join("\n");
-  };
+  const run = (route: string) => async () =>
+    (await call<{ message: string }>(route, { name })).message;
   return (
     <>
       {state !== "paused" && (
-        <Action label="Pause" title={`Pause ${name}`} submit="Pause" run={run("PAUSE")}>
+        <Action label="Pause" title={`Pause ${name}`} submit="Pause" run={run("query/pause")}>
           <p>Its output stops until you resume it. It keeps its state and offsets.</p>
         </Action>
       )}
       {["paused", "failed", "parked"].includes(state) && (
-        <Action label="Resume" title={`Resume ${name}`} submit="Resume" primary run={run("RESUME")}>
+        <Action
+          label="Resume"
+          title={`Resume ${name}`}
+          submit="Resume"
+          primary
+          run={run("query/resume")}
+        >
           <p>It continues at its committed offsets.</p>
         </Action>
       )}

@@ -1,22 +1,10 @@
-// The choice of a dialect, and the confirmation of a script that changes the cluster.
+// The confirmation of a script that changes the cluster.
 import { Code } from "../components/code";
-import { Select, type Step } from "../components/forms";
+import type { Step } from "../components/forms";
 import { Notice } from "../components/layout";
 import { stream } from "../lib/api";
-import { asDialect, type Dialect, type Script } from "../lib/sql";
+import type { Script } from "../lib/sql";
 import type { SqlResult } from "../lib/types";
-
-export function DialectSelect(props: { value?: Dialect; onChange?: (dialect: Dialect) => void }) {
-  return (
-    <Select
-      label="Dialect"
-      name="dialect"
-      options={["postgres", "classic"]}
-      value={props.value}
-      onChange={(name) => props.onChange?.(asDialect(name))}
-    />
-  );
-}
 
 /** Returns the messages of the statements once all have run. */
 export async function applyScript(script: Script): Promise<string> {
@@ -34,10 +22,7 @@ export function confirmScript(script: Script, run = () => applyScript(script)): 
   const danger = /\b(drop|terminate|replace|update|delete|truncate)\b/i.test(script.sql);
   const children = (
     <>
-      <p>
-        These statements will change the cluster, which keeps their views and queries running. Their
-        dialect is {script.dialect}.
-      </p>
+      <p>These statements will change the cluster, which keeps their views and queries running.</p>
       <Code text={script.sql} language="sql" />
       {danger && (
         <Notice tone="warn">

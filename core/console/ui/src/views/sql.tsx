@@ -5,9 +5,9 @@ import { Action, Select, toast } from "../components/forms";
 import { Empty, Failure, Loaded, Page } from "../components/layout";
 import { refresh, useApi, useStream } from "../lib/hooks";
 import { href, navigate, route, setParams } from "../lib/router";
-import { asDialect, type Dialect, type Script, selectAll } from "../lib/sql";
+import { type Script, selectAll } from "../lib/sql";
 import type { SqlColumn, SqlResult } from "../lib/types";
-import { confirmScript, DialectSelect } from "./sql-apply";
+import { confirmScript } from "./sql-apply";
 import { Applied, Result, STOPPED } from "./sql-result";
 import { isInternal } from "./topics";
 
@@ -41,12 +41,7 @@ export function Sql() {
     setParams({ topic: null, sql: selectAll(stored?.name ?? topic) });
   }, [topic, !catalog.data]);
 
-  const dialect = asDialect(route().params.dialect ?? sessionStorage.getItem("dialect") ?? "");
-  const choose = (chosen: Dialect) => {
-    sessionStorage.setItem("dialect", chosen);
-    setParams({ dialect: chosen });
-  };
-  const script = { sql: selection.trim() || text, dialect };
+  const script = { sql: selection.trim() || text };
   // Another script would cancel a change halfway, which only Stop should do.
   const isChanging = change.phase === "running" && (change.data?.mode ?? "finite") === "finite";
   const wasChanging = useRef(false);
@@ -55,7 +50,6 @@ export function Sql() {
   const canStart = !!script.sql.trim() && !isChanging;
   const start = (isChange: boolean) => {
     query.stop();
-    choose(dialect);
     setParams({ sql: text });
     setExecuted({ script, isChange });
     return (isChange ? change : read).start(script);
@@ -110,7 +104,6 @@ export function Sql() {
           </div>
         </div>
         <aside class="card catalog stack tight" aria-label="Catalog">
-          <DialectSelect value={dialect} onChange={choose} />
           <TopicPicker />
           <Loaded from={catalog}>{({ relations }) => <Relations relations={relations} />}</Loaded>
         </aside>

@@ -4,7 +4,7 @@ use super::{Compiled, Compiler, parse_backfill, parse_max_ahead, take};
 use crate::catalog::{Job, Object, Work};
 use crate::server::dead_letters::attach_topic;
 use wellhead_base::{Error, Result};
-use wellhead_session::identity::stored::{Insert, is_same_definition};
+use wellhead_session::identity::{Insert, is_same_definition};
 use wellhead_sql::syntax::{CreateQuery, Statement};
 use wellhead_streams_sql::execute;
 

@@ -31,7 +31,7 @@ pub fn parse_meta_command(text: &str) -> Option<MetaCommand> {
         "q" | "quit" | "exit" => Some(MetaCommand::Exit),
         "h" | "?" | "help" => Some(MetaCommand::Help),
         "d" | "dt" | "dv" | "dm" | "tables" | "schema" if rest.is_empty() => {
-            statements("SHOW TABLES; SHOW STREAMS".to_owned())
+            statements("SHOW TABLES".to_owned())
         }
         "d" | "dt" | "dv" | "dm" | "schema" => statements(format!("DESCRIBE {rest}")),
         "l" | "list" | "databases" | "topics" => statements("SHOW TOPICS".to_owned()),
@@ -39,10 +39,10 @@ pub fn parse_meta_command(text: &str) -> Option<MetaCommand> {
             Some(MetaCommand::File(rest.trim_matches('\'').to_owned()))
         }
         "c" | "connect" | "open" => Some(MetaCommand::Unsupported(format!(
-            "{word}: to use another cluster, start `wellhead sql --bootstrap HOST:PORT`"
+            "{word}: to use another cluster, start `wellhead shell HOST:PORT`"
         ))),
         "x" | "mode" | "json" | "a" => Some(MetaCommand::Unsupported(format!(
-            "{word}: `wellhead sql --json` prints rows as JSON"
+            "{word}: `wellhead shell --json` prints rows as JSON"
         ))),
         "copy" | "import" => Some(MetaCommand::Unsupported(format!(
             "{word}: `wellhead load FILE` loads files into topics"
@@ -66,9 +66,9 @@ mod tests {
             ("EXIT;", Some(MetaCommand::Exit)),
             ("\\q", Some(MetaCommand::Exit)),
             (".quit", Some(MetaCommand::Exit)),
-            ("\\d", statements("SHOW TABLES; SHOW STREAMS")),
-            (" \\dt+ ", statements("SHOW TABLES; SHOW STREAMS")),
-            (".tables", statements("SHOW TABLES; SHOW STREAMS")),
+            ("\\d", statements("SHOW TABLES")),
+            (" \\dt+ ", statements("SHOW TABLES")),
+            (".tables", statements("SHOW TABLES")),
             ("\\d orders;", statements("DESCRIBE orders")),
             ("\\d+ \"My Orders\"", statements("DESCRIBE \"My Orders\"")),
             (".schema orders", statements("DESCRIBE orders")),
@@ -83,7 +83,7 @@ mod tests {
         }
         for (text, part) in [
             ("\\x", "--json"),
-            ("\\c other", "--bootstrap"),
+            ("\\c other", "HOST:PORT"),
             ("\\timing", "\\timing is not a command"),
             (".", "help"),
         ] {

@@ -1,6 +1,5 @@
 //! Prints the result of one statement, and then its warnings.
 
-use super::error::Outcome;
 use super::print::{self, Rows};
 use crate::fail::{CommandResult, Failure};
 use crate::stderr::note;
@@ -14,32 +13,23 @@ use wellhead_sql::typing::Typed;
 
 pub struct Terminal<'a> {
     json: bool,
-    /// Learns whether the result is live. Returns false after Ctrl-C.
-    poll: &'a mut dyn FnMut(bool) -> std::result::Result<bool, Failure>,
+    /// Returns false after Ctrl-C.
+    keep_waiting: &'a dyn Fn() -> bool,
     rows: Option<Rows>,
-    /// Only the shell has them: it prints times as text, also in JSON.
-    types: Option<Vec<SqlType>>,
+    types: Vec<SqlType>,
     is_live: bool,
-    pub is_empty_listing: bool,
-    pub warnings: Vec<String>,
+    warnings: Vec<String>,
     /// It stops the query. It is kept apart from the query's error, because it has an exit code.
     failure: Option<Failure>,
 }
 
 impl<'a> Terminal<'a> {
-    pub fn new(
-        json: bool,
-        poll: &'a mut dyn FnMut(bool) -> std::result::Result<bool, Failure>,
-    ) -> Terminal<'a> {
-        let (rows, is_live, is_empty_listing, warnings, failure) = Default::default();
-        Terminal { json, poll, rows, types: None, is_live, is_empty_listing, warnings, failure }
+    pub fn new(json: bool, keep_waiting: &'a dyn Fn() -> bool) -> Terminal<'a> {
+        let (rows, types, is_live, warnings, failure) = Default::default();
+        Terminal { json, keep_waiting, rows, types, is_live, warnings, failure }
     }
 
-    pub fn with_text_times(self) -> Terminal<'a> {
-        Terminal { types: Some(Vec::new()), ..self }
-    }
-
-    pub fn finish(self) -> Outcome {
+    pub fn finish(self) -> CommandResult {
         self.failure.map_or(Ok(()), Err)?;
         self.rows.filter(|_| !self.is_live).map_or(Ok(()), Rows::finish)?;
         self.warnings.iter().for_each(note);
@@ -53,8 +43,7 @@ impl<'a> Terminal<'a> {
 
 impl RowSink for Terminal<'_> {
     fn rows(&mut self, chunk: &Chunk) -> Result<()> {
-        let converted = self.types.as_ref().map(|types| times_as_text(chunk, types)).transpose()?;
-        let chunk = converted.as_ref().unwrap_or(chunk);
+        let chunk = &times_as_text(chunk, &self.types)?;
         let rows = match &mut self.rows {
             Some(rows) => rows,
             none => none.insert(Rows::new(&chunk.schema, self.json)?),
@@ -75,10 +64,8 @@ impl RowSink for Terminal<'_> {
 
     fn wants_more(&mut self) -> bool {
         let flushed = self.rows.as_mut().filter(|_| self.is_live).map_or(Ok(()), Rows::flush);
-        let polled = flushed.and_then(|()| (self.poll)(self.is_live));
-        let keeps_running = matches!(polled, Ok(true));
-        self.record(polled.map(drop));
-        keeps_running && self.failure.is_none()
+        self.record(flushed);
+        (self.keep_waiting)() && self.failure.is_none()
     }
 
     fn set_live(&mut self, _is_table: bool) {
@@ -86,13 +73,10 @@ impl RowSink for Terminal<'_> {
     }
 
     fn set_types(&mut self, types: &[SqlType]) {
-        if let Some(own) = &mut self.types {
-            types.clone_into(own);
-        }
+        types.clone_into(&mut self.types);
     }
 
     fn listing(&mut self, titles: [&str; 2], rows: Vec<(String, String)>) -> Result<()> {
-        self.is_empty_listing = rows.is_empty();
         let [first, second] = titles.map(str::to_uppercase);
         let rows: Vec<_> = rows.into_iter().map(|(name, detail)| vec![name, detail]).collect();
         self.record(print::list(self.json, &[&first, &second], &rows));

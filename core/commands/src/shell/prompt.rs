@@ -20,33 +20,18 @@ use std::time::Duration;
 use wellhead::streams::sql::is_complete;
 use wellhead_sys::TerminalMode;
 
-pub const HELP: &str = "Statements end with ;
-  CREATE STREAM | TABLE name (column type [KEY], ...) WITH (topic = '...', format = 'json', \
-timestamp = 'column')
-                                     declares a topic's columns; WITH (partitions = n) creates it
-  CREATE STREAM | TABLE name AS SELECT ...
-                                     a continuous query into a topic, until this session ends
-  INSERT INTO name SELECT ...        a continuous query into an existing stream
-  INSERT INTO name VALUES (...)      writes literal rows
-  SELECT ... FROM ... [WHERE] [GROUP BY ..., TUMBLE('10s')]
-                                     a one-off query of the current data
-  SELECT ... EMIT CHANGES [LIMIT n]  a continuous query, until Ctrl-C
-  SHOW TOPICS | STREAMS | TABLES | QUERIES   DESCRIBE name   EXPLAIN SELECT ...
-  TERMINATE query   DROP STREAM | TABLE name [DELETE TOPIC]   CREATE OR REPLACE ...
-\\d lists streams and tables, \\d name the columns of one, \\i FILE runs a file. help shows \
-this, exit ends the session and its queries.
-With `wellhead sql --server`, the cluster stores and runs them.";
-
-const SERVER_HELP: &str = "Statements end with ; and the cluster stores what they create.
-  CREATE [OR REPLACE] STREAM | TABLE name (column type [KEY], ...) WITH (topic = '...')
-  CREATE [OR REPLACE] STREAM | TABLE name AS SELECT ...
-  CREATE [OR REPLACE] QUERY name AS INSERT INTO name SELECT ...
-  CREATE [OR REPLACE] SINK name FROM name WITH (connection = '...')
-  INSERT INTO name SELECT ... | VALUES (...)
-  SELECT ... FROM table WHERE key = ...   a pull query; any other SELECT runs in this command
-  SHOW TOPICS | STREAMS | TABLES | SINKS | QUERIES   DESCRIBE name   EXPLAIN name | CREATE ...
-  PAUSE name   RESUME name   TERMINATE query   DROP STREAM | TABLE | SINK name
-exit ends the session, and the queries keep running.";
+const HELP: &str = "Statements are PostgreSQL's, and end with ;
+  CREATE TABLE name (column type [PRIMARY KEY], ...)
+  CREATE STREAM name (column type, ...) WITH (topic = '...')   declares a topic's columns
+  CREATE MATERIALIZED VIEW name AS SELECT ...                  stays up to date
+  CREATE SINK name FROM name WITH (connection = '...')
+  CREATE TEMPORARY STREAM | TABLE | VIEW ...                   ends with this session
+  SELECT ...   INSERT ...   UPDATE ...   DELETE ...
+  SELECT ... EMIT CHANGES [LIMIT n]                            follows a result until Ctrl-C
+  SHOW TOPICS | STREAMS | TABLES | SINKS | QUERIES   DESCRIBE name   EXPLAIN name | SELECT ...
+  PAUSE name   RESUME name   TERMINATE query   DROP TABLE | MATERIALIZED VIEW | SINK name
+\\d lists the tables, \\d name the columns of one, and \\i FILE runs a file.
+exit ends the session. The cluster keeps what the statements have created.";
 
 /// Words after which a name or an expression stands, for the tab key.
 const WORDS: [&str; 44] = [
@@ -214,8 +199,7 @@ pub fn run(session: &mut Session) -> CommandResult {
         .spawn(move || read_lines(asks, &lines))
         .map_err(|e| Failure::new(format!("Cannot start threads: {e}")))?;
     print_line(format_args!(
-        "wellhead {} {} at {}. Statements end with ; and help shows them.",
-        if session.connection.is_some() { "shell" } else { "sql" },
+        "wellhead shell {} at {}. Statements end with ; and help shows them.",
         wellhead::VERSION_AND_COMMIT,
         session.bootstrap()
     ));
@@ -236,7 +220,7 @@ pub fn run(session: &mut Session) -> CommandResult {
                 let done = match parse_meta_command(&text) {
                     Some(MetaCommand::Exit) => break,
                     Some(MetaCommand::Help) => {
-                        print_line(if session.uses_server { SERVER_HELP } else { HELP });
+                        print_line(HELP);
                         Ok(())
                     }
                     Some(MetaCommand::Statements(same)) => session.script(&same),
@@ -261,17 +245,9 @@ pub fn run(session: &mut Session) -> CommandResult {
             }
         }
 
-        session.queries.report_failures();
         if session.shutdown_requested() {
             break;
         }
-    }
-
-    if session.queries.count() > 0 {
-        print_line(format_args!(
-            "Stopping {} queries; the same statements resume where they stopped.",
-            session.queries.count()
-        ));
     }
     Ok(())
 }
