@@ -7,10 +7,16 @@
 //! their numbers differ. Among over 128 KiB of INSERTs, none counts as edited.
 
 use crate::parse_script;
+use crate::tokens::tokenize;
+use sqlparser::ast::{self, VisitMut, VisitorMut};
+use sqlparser::tokenizer::Token;
 use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::ops::ControlFlow;
 use wellhead_base::{Error, Result};
-use wellhead_sql::syntax::Statement;
-use wellhead_streams_sql::{inputs, recorded};
+use wellhead_sql::syntax::{Query, Statement};
+use wellhead_sql::{clause_of, with_large_stack};
+use wellhead_streams_sql::inputs;
 
 /// An INSERT that the cluster runs.
 #[derive(Clone, Copy)]
@@ -34,7 +40,7 @@ impl Insert {
         let sources = inputs(statement).iter().map(|(name, _)| name.to_lowercase()).collect();
         let route = (into.to_lowercase(), sources);
         let is_named = matches!(statement, Statement::NamedInsert(..));
-        Some(Insert { route, text: recorded::text(statement), is_named })
+        Some(Insert { route, text: canonical(statement)?, is_named })
     }
 
     pub fn parse(text: &str) -> Option<Insert> {
@@ -98,22 +104,54 @@ impl Insert {
 
 /// Whether two definitions differ only in layout, OR REPLACE and IF NOT EXISTS.
 pub fn is_same_definition(a: &str, b: &str) -> bool {
-    let normalize = |text| {
-        let mut statement = parse_script(text).ok()?.pop()?.statement.body().clone();
-        match &mut statement {
-            Statement::CreateSink(sink) => return Some(format!("{} {:?}", sink.from, sink.with)),
-            Statement::CreatePipeline(pipeline) => {
-                let texts = pipeline.statements.iter().map(|s| recorded::text(&s.statement));
-                let texts = texts.collect::<Vec<_>>().join(";");
-                return Some(format!("{:?} {texts}", pipeline.with));
-            }
-            Statement::Create { if_not_exists, .. } | Statement::CreateAs { if_not_exists, .. } => {
-                *if_not_exists = false;
-            }
-            Statement::Insert { .. } => {}
-            _ => return None,
-        }
-        Some(recorded::text(&statement))
-    };
+    let normalize = |text| canonical(&parse_script(text).ok()?.pop()?.statement);
     normalize(a).is_some_and(|a| Some(a) == normalize(b))
+}
+
+/// A text that equal definitions share. It is compared in memory, and never stored.
+fn canonical(statement: &Statement) -> Option<String> {
+    Some(match statement.body() {
+        Statement::Create { kind, name, columns, with, .. } => {
+            format!("{kind} {name:?} {columns:?} {with:?}")
+        }
+        Statement::CreateAs { kind, name, with, query, .. } => {
+            format!("{kind} {name:?} {with:?} AS {}", canonical_query(query)?)
+        }
+        Statement::Insert { into, query } => format!("INSERT {into:?} {}", canonical_query(query)?),
+        Statement::CreateSink(sink) => format!("SINK {:?} {:?}", sink.from, sink.with),
+        Statement::CreatePipeline(pipeline) => {
+            let members = pipeline.statements.iter().map(|member| canonical(&member.statement));
+            format!("PIPELINE {:?} {:?}", pipeline.with, members.collect::<Option<Vec<_>>>()?)
+        }
+        _ => return None,
+    })
+}
+
+/// The tree keeps the case of names, which may become those of columns. Only the tokens have the
+/// streaming clauses.
+fn canonical_query(query: &Query) -> Option<String> {
+    let word = |token: Token| match token {
+        Token::Word(word) => word.value.to_lowercase(),
+        other => format!("{other:?}"),
+    };
+    let words: Vec<_> = tokenize(&query.text).into_iter().map(|t| word(t.token)).collect();
+    let tree = with_large_stack(|| {
+        let mut tree = (*query.tree).clone();
+        let ControlFlow::Continue(()) = tree.visit(&mut LowercaseFunctions);
+        Ok(tree.to_string())
+    });
+    Some(format!("{} {words:?}{}", tree.ok()?, clause_of(query.annotations.postgres.as_ref())))
+}
+
+struct LowercaseFunctions;
+
+impl VisitorMut for LowercaseFunctions {
+    type Break = Infallible;
+
+    fn pre_visit_expr(&mut self, e: &mut ast::Expr) -> ControlFlow<Infallible> {
+        if let ast::Expr::Function(call) = e {
+            call.name = vec![ast::Ident::new(call.name.to_string().to_lowercase())].into();
+        }
+        ControlFlow::Continue(())
+    }
 }

@@ -7,12 +7,13 @@ use std::collections::{BTreeSet, VecDeque};
 use wellhead_base::ids::topic_name_valid;
 use wellhead_base::props::nearest;
 use wellhead_base::{Error, Result};
-use wellhead_sql::syntax::Statement;
+use wellhead_sql::syntax::{Statement, option};
 use wellhead_sql::{is_postgres, parse_query};
+use wellhead_streams::Scalar;
 use wellhead_streams::plan::Source;
 use wellhead_streams::sql::{Catalog, Position, names};
 use wellhead_streams::topic_schema::TopicSchema;
-use wellhead_streams_sql::{inputs, recorded};
+use wellhead_streams_sql::inputs;
 
 /// A relation that a statement reads.
 #[non_exhaustive]
@@ -101,7 +102,7 @@ impl<'a> Resolver<'a> {
             }
         }
         if !undeclared.is_empty() {
-            self.usage.add(&recorded::text(statement));
+            self.usage.add(query_text(statement));
             self.usage.needs_key_columns = match statement {
                 Statement::OneOff { .. } | Statement::Describe(_) => false,
                 Statement::Select(query) => seen.len() > 1 || query.has_joins(),
@@ -238,5 +239,15 @@ impl Scope {
         let (entry, kind, _) = self.catalog.find(name).ok()?;
         let kind = entry.source.as_ref().map_or("view".into(), |_| kind.to_string().to_lowercase());
         Some(format!("the schema of the {kind} {name} is {origin}"))
+    }
+}
+
+/// The query that a statement runs, stores or declares as a view. Empty if it has none.
+fn query_text(statement: &Statement) -> &str {
+    let view = statement.relation_options().iter().find(|(name, _)| name == option::QUERY);
+    match (statement.query(), view) {
+        (Some(query), _) => &query.text,
+        (None, Some((_, Scalar::String(text)))) => text,
+        _ => "",
     }
 }

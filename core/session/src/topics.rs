@@ -48,6 +48,8 @@ pub struct Usage {
     pub window_arguments: Vec<String>,
 }
 
+const WINDOW_CALLS: &str = "TUMBLE TUMBLING HOP HOPPING SESSION SLIDE SLIDING CUMULATE DESCRIPTOR";
+
 impl Usage {
     pub fn add(&mut self, text: &str) {
         let (tokens, mut in_window) = (tokenize(text), false);
@@ -55,7 +57,7 @@ impl Usage {
         for pair in tokens.windows(2) {
             match (&pair[0].token, &pair[1].token) {
                 (name, Token::LParen) => {
-                    in_window = is_any(name, "TUMBLE HOP SESSION SLIDE CUMULATE DESCRIPTOR");
+                    in_window = is_any(name, WINDOW_CALLS);
                 }
                 (Token::Comma | Token::Period, Token::Mul) => self.has_wildcard = true,
                 (before, Token::Mul) => self.has_wildcard |= is_any(before, "SELECT DISTINCT ALL"),

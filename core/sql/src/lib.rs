@@ -17,7 +17,7 @@ pub mod syntax;
 pub mod typing;
 
 pub use bind::{
-    Describer, Mode, NamedTarget, RowScope, SYNONYMS, bind, bind_expression, clauses, column_name,
+    Describer, Mode, NamedTarget, RowScope, SYNONYMS, bind, bind_expression, column_name,
     in_definition,
 };
 pub use catalog::{Catalog, FunctionKind, Relation, RelationKind};

@@ -50,21 +50,13 @@ pub mod plan {
     };
 }
 
-/// Streaming SQL: a catalog or a session compiles statements into a plan.
+/// The compiler behind `Builder::sql`, for the other crates.
+#[doc(hidden)]
 pub mod sql {
-    pub use wellhead_streams_sql::compat::{
-        Column, From, Item, Join, Query, QueryPositions, Statement, Windowed, parse, parse_one,
-        parse_script, parse_with_positions,
-    };
-    #[doc(hidden)]
-    pub use wellhead_streams_sql::compat::{clauses, stored};
-    #[doc(hidden)]
     pub use wellhead_streams_sql::{
-        BoundedPlan, Definition, SYNONYMS, memory, names, offset, table_position,
-    };
-    pub use wellhead_streams_sql::{
-        Catalog, EncodedRecord, Entry, Kind, OneOffQuery, Options, Position, QueryResult, Session,
-        Show, WINDOWS, aggregates, encode_rows, is_complete, like_pattern, run_json, type_of,
+        BoundedPlan, Catalog, Definition, EncodedRecord, Entry, Kind, OneOffQuery, Options,
+        Position, QueryResult, SYNONYMS, Session, Show, WINDOWS, encode_rows, is_complete, memory,
+        names, offset, run_json, table_position,
     };
 }
 

@@ -3,6 +3,7 @@
 //! The caller owns the plan, which may come from a builder in any language. A topic becomes a
 //! source node when a query first reads it, and an identical existing source is reused.
 
+mod basic;
 mod bounded;
 mod clock;
 mod columns;
@@ -320,7 +321,7 @@ impl Catalog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::compat::parse_one;
+    use crate::parse_one;
 
     /// A script may declare thousands of streams, and each statement works on a copy of what is
     /// there.

@@ -1,7 +1,7 @@
 //! SQL columns on the engine's keyed rows: join keys, re-keying, record metadata and INSERT INTO.
 
 use super::{Session, run_json};
-use crate::compat::parse_one;
+use crate::parse_one;
 use crate::plan::released::{NodeOp, Plan};
 use serde_json::Value;
 use std::collections::HashSet;

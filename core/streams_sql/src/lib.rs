@@ -7,10 +7,6 @@
 //! | `statement`, `options`, `values` | a statement's inputs, its WITH options and its rows |
 //! | `one_off`, `memory` | the input and the budget of a batch engine |
 //! | `build` | the Rust builder |
-//! | `compat` | the released syntax tree, which only users' programs import |
-//!
-//! The methods of `Catalog` are released, and must not expose the private tree. So front ends call
-//! functions of this crate, such as [`execute`].
 
 mod backend;
 pub mod build;
@@ -19,7 +15,6 @@ mod catalog;
 mod clock_tests;
 #[cfg(test)]
 mod column_tests;
-pub mod compat;
 #[cfg(test)]
 mod debezium_tests;
 #[cfg(test)]
@@ -43,6 +38,8 @@ mod session_tests;
 mod statement;
 #[cfg(test)]
 mod statement_tests;
+#[cfg(test)]
+mod syntax_tests;
 mod values;
 #[cfg(test)]
 mod writers_tests;
@@ -51,8 +48,7 @@ pub use backend::OptimizerVersion;
 pub use catalog::{
     Catalog, Entry, Executed, QueryResult, execute, execute_after, execute_optimized, reads,
 };
-pub use compat::recorded;
-pub use one_off::{OneOffQuery, WINDOWS, aggregates, like_pattern, one_off_query, type_of};
+pub use one_off::{OneOffQuery, WINDOWS, one_off_query};
 pub(crate) use session::run;
 pub use session::{Session, run_json};
 pub use statement::{declared_history_ms, inputs};
@@ -77,3 +73,10 @@ use wellhead_expr::{chunk, expr, types};
 use wellhead_expr::{chunk::Chunk, types::Field};
 use wellhead_formats::{format, registry};
 use wellhead_streams_plan as plan;
+
+#[cfg(test)]
+fn parse_one(text: &str) -> wellhead_base::Result<wellhead_sql::syntax::Statement> {
+    let script = wellhead_sql::parse::parse_script(text, wellhead_sql::parse::Grammar::Application);
+    let [parsed] = <[_; 1]>::try_from(script?).expect("it is one statement");
+    Ok(parsed.statement)
+}

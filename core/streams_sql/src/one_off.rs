@@ -2,16 +2,10 @@
 //!
 //! GRACE has no effect here, because a one-off query sees every row and none is late.
 
-use super::{Catalog, Position};
-use crate::compat::clauses::Refusal;
-use crate::expr::{Expr, text};
-use crate::plan::agg::aggregate_in;
-use crate::types::Type;
+use super::Position;
 use sqlparser::ast;
-use std::collections::BTreeSet;
 use std::sync::Arc;
-use wellhead_base::btree::CollectBTree;
-use wellhead_base::{Error, Result};
+use wellhead_base::Result;
 use wellhead_sql::syntax::{self, Annotations, RelationName};
 
 /// The window functions in a one-off query's AST. Their arguments are an optional time column (by
@@ -23,9 +17,6 @@ pub const WINDOWS: [&str; 4] = ["TUMBLE", "HOP", "SESSION", "SLIDE"];
 pub struct OneOffQuery {
     pub text: String,
     pub tree: Box<ast::Statement>,
-    /// For each join with WITHIN: the position of the right side's name, and how many milliseconds
-    /// the right row may precede and follow the left row.
-    pub within: Vec<(Position, (i64, i64))>,
     pub place: Position,
     /// Whether only the columns are requested: `DESCRIBE 'orders.csv'`, `DESCRIBE SELECT ...`.
     pub describes: bool,
@@ -40,11 +31,6 @@ impl OneOffQuery {
         OneOffQuery {
             text,
             tree: Box::new(Arc::unwrap_or_clone(tree)),
-            within: annotations
-                .joins
-                .iter()
-                .filter_map(|j| Some((j.position, j.within?)))
-                .collect(),
             place: position,
             describes,
             escape_formulas: annotations.escape_formulas,
@@ -56,19 +42,6 @@ impl OneOffQuery {
     #[doc(hidden)]
     pub fn relations(&self) -> Vec<RelationName> {
         self.relations.clone()
-    }
-    /// The error for a refused clause, with its position.
-    #[doc(hidden)]
-    pub fn refuse(&self, refusal: &Refusal) -> Error {
-        let why = refusal.to_string();
-        let keyword = why.split(' ').next().unwrap_or_default();
-        self.annotations.keyword(&[keyword], self.place).annotate(&Error::invalid_arg(why))
-    }
-    /// The topics that the query may read: those of the streams and tables that it mentions.
-    pub fn topics(&self, catalog: &Catalog) -> BTreeSet<String> {
-        let names = catalog.with_view_inputs(self.relations.iter().map(|r| &r.name));
-        let named = catalog.entries().filter(|e| names.contains(&e.name));
-        named.filter_map(|e| e.source.as_ref().map(|s| s.topic.clone())).collect_btree()
     }
     /// How often the query has this word, ignoring case.
     #[doc(hidden)]
@@ -96,43 +69,27 @@ pub fn one_off_query(query: &syntax::Query, describes: bool) -> Result<OneOffQue
     wellhead_sql::with_large_stack(|| Ok(OneOffQuery::of(query.clone(), describes)))
 }
 
-/// The query with the edits of its public fields. Copying a deep tree needs a large stack.
-#[doc(hidden)]
+/// Copying a deep tree needs a large stack.
 impl From<&OneOffQuery> for syntax::Query {
     fn from(q: &OneOffQuery) -> syntax::Query {
-        let (tree, mut annotations) = (q.tree.clone().into(), (*q.annotations).clone());
-        for join in &mut annotations.joins {
-            join.within = q.within.iter().find(|(at, _)| *at == join.position).map(|w| w.1);
-        }
+        let (tree, annotations) = (q.tree.clone().into(), (*q.annotations).clone());
         let (text, relations) = (q.text.clone(), q.relations());
         syntax::Query { tree, annotations, text, position: q.place, relations }
     }
 }
 
-/// Whether an expression contains an aggregate.
-pub fn aggregates(e: &Expr) -> bool {
-    aggregate_in(e).is_some()
-}
-
-/// Converts a SQL data type to a column type. Fails if there is no equivalent.
-pub fn type_of(t: &ast::DataType) -> Result<Type> {
-    text::type_of(t)
-}
-
-/// Rewrites the pattern of `LIKE pattern ESCAPE by` to use the default escape, a backslash.
-pub fn like_pattern(pattern: &ast::Expr, by: &ast::Expr) -> Result<String> {
-    text::like_pattern(pattern, by)
-}
-
 #[cfg(test)]
 mod tests {
-    use crate::compat::{Statement, parse_script};
+    use wellhead_sql::parse::Grammar;
+    use wellhead_sql::syntax::Statement;
+
+    fn parse(text: &str) -> wellhead_base::Result<Statement> {
+        Ok(wellhead_sql::parse::parse_script(text, Grammar::Prompt)?.remove(0).statement)
+    }
 
     fn tree(text: &str) -> (String, Vec<(i64, i64)>) {
-        match parse_script(text).unwrap_or_else(|e| panic!("{text}: {}", e.message())).remove(0).0 {
-            Statement::Ask(q) => (q.tree.to_string(), q.within.iter().map(|w| w.1).collect()),
-            other => panic!("{text}: {other:?}"),
-        }
+        let Statement::OneOff { query, .. } = parse(text).expect(text) else { panic!("{text}") };
+        (query.tree.to_string(), query.annotations.joins.iter().filter_map(|j| j.within).collect())
     }
 
     #[test]
@@ -181,7 +138,7 @@ mod tests {
 
     #[test]
     fn queries_without_emit_are_one_off() {
-        let is = |text: &str| matches!(parse_script(text).unwrap()[0].0, Statement::Ask(_));
+        let is = |text: &str| matches!(parse(text).unwrap(), Statement::OneOff { .. });
         for text in [
             "SELECT a FROM s ORDER BY a",
             "(SELECT 1) UNION (SELECT 2)",
@@ -214,7 +171,7 @@ mod tests {
             ("SELECT 1 FROM s GROUP BY TUMBLE('5 parsecs')", "not a unit"),
             ("SELECT 1 FROM s GROUP BY TUMBLE('0s')", "not zero"),
         ] {
-            let e = parse_script(text).expect_err(text);
+            let e = parse(text).expect_err(text);
             assert!(e.message().contains(part), "{text}: {}", e.message());
         }
     }

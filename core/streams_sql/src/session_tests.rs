@@ -2,9 +2,10 @@
 
 use super::{QueryResult, Session, encode_rows, run_json};
 use crate::build::{Builder, Rows, Source, To};
-use crate::compat::{Statement, parse_one};
+use crate::parse_one;
 use crate::plan::released::Plan;
 use crate::types::Type;
+use wellhead_sql::syntax::Statement;
 use wellhead_streams_engine::driver::{Record, TestDriver};
 use wellhead_streams_engine::ops::Functions;
 

@@ -2,7 +2,7 @@
 //! `core/datafusion/tests/queries/clauses.txt` checks their rows in both engines.
 
 use super::{Catalog, QueryResult, Session, run_json};
-use crate::compat::parse_one;
+use crate::parse_one;
 use crate::plan::released::{NodeOp, Plan};
 use wellhead_streams_engine::driver::TestDriver;
 use wellhead_streams_engine::ops::Functions;
@@ -66,11 +66,7 @@ fn a_statement_is_planned_or_refused_at_its_position() {
                 let column = marked.find('^').unwrap_or(0) + 1;
                 why.contains(part) && at.split([',', ')']).next() == Some(&column.to_string())
             }
-            (Ok(got), None) => {
-                let statement = parse_one(&text).unwrap();
-                assert_eq!(parse_one(&statement.to_string()).unwrap(), statement);
-                *got == want
-            }
+            (Ok(got), None) => *got == want,
             _ => false,
         };
         if !right {
@@ -162,23 +158,17 @@ fn expansion_and_nesting_are_bounded() {
 }
 
 #[test]
-fn definitions_survive_display_export_and_the_bindings() {
+fn definitions_survive_export_and_the_bindings() {
     let query = "SELECT r, clock FROM ranked JOIN u USING (k) WHERE r = 1";
     let mut want = session();
     want.run(query).unwrap();
-
-    let mut displayed = Session::new();
-    for statement in crate::compat::parse(&format!("{SOURCES} {query}")).unwrap() {
-        displayed.run(&statement.to_string()).unwrap();
-    }
-    assert_eq!(displayed.plan(), want.plan());
 
     let (mut imported, mut plan, statement) =
         (Catalog::new(), Plan::default(), parse_one(query).unwrap());
     for name in ["ranked", "u", "s"] {
         imported.import(session().catalog().export(name).unwrap()).unwrap();
     }
-    assert_eq!(Vec::from_iter(imported.reads(&statement)), ["ranked", "s", "u"]);
+    assert_eq!(Vec::from_iter(crate::reads(&imported, &statement)), ["ranked", "s", "u"]);
     imported.execute(&mut plan, &statement).unwrap();
     assert_eq!(plan, *want.plan());
 

@@ -7,9 +7,12 @@ use wellhead_broker::Broker;
 use wellhead_client::admin::NewTopic;
 use wellhead_client::{Admin, Producer, ProducerRecord};
 use wellhead_datafusion::Engine;
+use wellhead_sql::parse::{Grammar, parse_script};
+use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams::plan::Plan;
-use wellhead_streams::sql::{Catalog, Statement, encode_rows, parse_script};
+use wellhead_streams::sql::{Catalog, OneOffQuery, encode_rows};
 use wellhead_streams::{Chunk, Format};
+use wellhead_streams_sql::one_off_query;
 
 pub const WAIT: Duration = Duration::from_secs(30);
 
@@ -62,9 +65,11 @@ impl Session {
     /// Runs the statements and returns the query results as JSON lines.
     pub fn run(&mut self, text: &str) -> Result<Vec<String>, String> {
         let mut lines = Vec::new();
-        for (s, at) in parse_script(text).map_err(|e| e.message().to_owned())? {
-            match s {
-                Statement::Ask(q) => {
+        let script = parse_script(text, Grammar::Prompt).map_err(|e| e.message().to_owned())?;
+        for Parsed { statement, position: at, .. } in script {
+            match statement {
+                Statement::OneOff { query, describes } => {
+                    let q = one_off_query(&query, describes).unwrap();
                     lines.extend(self.ask(&q).map_err(|e| at.annotate(&e).message().to_owned())?);
                 }
                 Statement::Values { into, columns, rows } => {
@@ -99,10 +104,7 @@ impl Session {
             NewTopic { name: name.to_owned(), partitions, replication: -1, ..NewTopic::default() };
         self.admin.create_topics(&[new], WAIT, false).expect("an answer");
     }
-    pub fn ask(
-        &self,
-        q: &wellhead_streams::sql::OneOffQuery,
-    ) -> wellhead_base::Result<Vec<String>> {
+    pub fn ask(&self, q: &OneOffQuery) -> wellhead_base::Result<Vec<String>> {
         let mut answer = self.engine.execute(q, &self.catalog)?;
         let schema = answer.schema().clone();
         let mut lines = Vec::new();
@@ -128,5 +130,13 @@ impl Session {
     #[track_caller]
     pub fn is(&mut self, text: &str, want: &[&str]) {
         assert_eq!(self.run(text).unwrap_or_else(|e| panic!("{text}: {e}")), want, "{text}");
+    }
+}
+
+/// The one-off query that ends a script.
+pub fn one_off(text: &str) -> wellhead_base::Result<OneOffQuery> {
+    match parse_script(text, Grammar::Prompt)?.pop().map(|last| last.statement) {
+        Some(Statement::OneOff { query, describes }) => one_off_query(&query, describes),
+        _ => panic!("{text} has no one-off query"),
     }
 }

@@ -1,5 +1,6 @@
 //! The scan cache never changes a result, whatever happens to the topic or to its files.
 
+use crate::common::one_off;
 use crate::common::{Session, WAIT};
 use std::fs::{self, Permissions};
 use std::ops::Range;
@@ -13,7 +14,7 @@ use wellhead_client::{Producer, ProducerRecord, TopicPartition};
 use wellhead_query::cache::{CachedScan, ChunkReader, ScanCache};
 use wellhead_query::scan::{self, Cluster, Topic};
 use wellhead_query::warnings::QueryWarnings;
-use wellhead_streams::sql::{OneOffQuery, Statement, parse_script};
+use wellhead_streams::sql::OneOffQuery;
 
 const STREAM: &str = "CREATE STREAM t (n int, s string)";
 const TOTAL: &str = "SELECT count(*) AS c, sum(n) AS n FROM t";
@@ -88,8 +89,7 @@ impl Fixture {
 }
 
 fn parse(text: &str) -> OneOffQuery {
-    let (Statement::Ask(query), _) = &parse_script(text).unwrap()[0] else { panic!("{text}") };
-    OneOffQuery::clone(query)
+    one_off(text).unwrap()
 }
 
 fn row(n: i64) -> String {

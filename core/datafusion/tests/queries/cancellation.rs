@@ -1,7 +1,7 @@
 //! Cancelling joins that would take hours. Dropping the engine waits for its threads.
 
 use crate::common::Session;
-use wellhead_streams::sql::{Statement, parse_script};
+use crate::common::one_off;
 
 #[test]
 fn a_cancelled_join_frees_the_threads() {
@@ -11,7 +11,7 @@ fn a_cancelled_join_frees_the_threads() {
             "WITH t AS (SELECT n, n % 2 AS k FROM generate_series(2, 500000) AS s(n)) \
              SELECT max(a.n), max(b.n) FROM t a JOIN t b ON {on}"
         );
-        let Statement::Ask(query) = parse_script(&text).unwrap().remove(0).0 else { panic!() };
+        let query = one_off(&text).unwrap();
         let mut result = session.engine.execute(&query, &session.catalog).unwrap();
         assert!(result.next(&query, || false).unwrap().is_none());
     }

@@ -1,10 +1,11 @@
 //! Querying files, and exporting results.
 
+use crate::common::one_off;
 use std::path::Path;
 use std::time::Duration;
 use wellhead_broker::Broker;
 use wellhead_datafusion::Engine;
-use wellhead_streams::sql::{Catalog, Statement, parse_script};
+use wellhead_streams::sql::Catalog;
 use wellhead_streams::{Chunk, Format};
 
 struct Desk {
@@ -35,11 +36,7 @@ impl Desk {
     fn ask(&self, text: &str) -> Result<(Vec<String>, Vec<String>), String> {
         let text = text.replace('@', &self.dir.path().display().to_string());
         let catalog = Catalog::new();
-        let Some((Statement::Ask(q), _)) =
-            parse_script(&text).map_err(|e| e.message().to_owned())?.pop()
-        else {
-            panic!("{text}: no question")
-        };
+        let q = one_off(&text).map_err(|e| e.message().to_owned())?;
         let mut answer = self.engine.execute(&q, &catalog).map_err(|e| e.message().to_owned())?;
         let schema = answer.schema().clone();
         let mut lines = Vec::new();

@@ -1,8 +1,8 @@
 //! Nested types, the order of JSON, Debezium and input warnings in one-off queries.
 
+use crate::common::one_off;
 use crate::common::{Session, WAIT};
 use wellhead_client::ProducerRecord;
-use wellhead_streams::sql::{Statement, parse_script};
 
 fn send<'a>(s: &Session, records: impl Iterator<Item = (&'a str, &'a str)>) {
     for (key, value) in records {
@@ -103,9 +103,7 @@ fn a_misspelt_column_and_seconds_give_warnings() {
     let mut s = Session::open();
     s.is("CREATE STREAM t (usrId int, at timestamp) WITH (partitions = 1)", &[]);
     send(&s, [("", r#"{"userId":1,"at":1700000000}"#)].into_iter());
-    let (Statement::Ask(q), _) = parse_script("SELECT * FROM t").unwrap().remove(0) else {
-        panic!("a query")
-    };
+    let q = one_off("SELECT * FROM t").unwrap();
     let mut answer = s.engine.execute(&q, &s.catalog).unwrap();
     while answer.next(&q, || true).unwrap().is_some() {}
     let warnings = answer.warnings().lines();

@@ -1,6 +1,7 @@
 //! Checks that one-off and continuous queries agree, on the shared expression vectors and on seeded
 //! random expressions.
 
+use crate::common::one_off;
 use datafusion::arrow::array::{ArrayRef, RecordBatch};
 use datafusion::parquet::arrow::ArrowWriter;
 use std::time::Duration;
@@ -8,7 +9,7 @@ use wellhead_base::env::Rng;
 use wellhead_datafusion::Engine;
 use wellhead_query::scan::schema;
 use wellhead_streams::expr::{Bound, Expr};
-use wellhead_streams::sql::{Catalog, Statement, parse_script};
+use wellhead_streams::sql::Catalog;
 use wellhead_streams::{Chunk, Field, Format, Schema, Type};
 
 /// A column's values as JSON, as a record has them.
@@ -47,9 +48,7 @@ fn asked(engine: &Engine, rows: &Chunk, e: &str) -> Result<Vec<String>, String> 
     let message = |e: wellhead_base::Error| e.message().to_owned();
     let file = tempfile::NamedTempFile::with_suffix(".parquet").unwrap();
     let query = format!("SELECT {e} AS x FROM '{}' t", file.path().display());
-    let Statement::Ask(q) = parse_script(&query).map_err(message)?.remove(0).0 else {
-        panic!("{e} is no question")
-    };
+    let q = one_off(&query).map_err(message)?;
     let arrow = schema(rows.schema.fields().iter());
     let columns = rows.columns.iter().map(wellhead_query::scan::normal).collect();
     let batch = RecordBatch::try_new(arrow.clone(), columns).unwrap();

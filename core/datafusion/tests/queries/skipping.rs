@@ -1,5 +1,6 @@
 //! A scan skips the chunks that a time condition excludes, with the same result and warnings.
 
+use crate::common::one_off;
 use crate::common::{Session, WAIT};
 use datafusion::arrow::datatypes::{DataType, SchemaRef};
 use datafusion::arrow::util::display::array_value_to_string;
@@ -17,7 +18,7 @@ use wellhead_query::limits::MemoryLimit;
 use wellhead_query::scan::{self, Cluster, Topic};
 use wellhead_query::warnings::QueryWarnings;
 use wellhead_query::{Program, Request};
-use wellhead_streams::sql::{OneOffQuery, Statement, parse_script};
+use wellhead_streams::sql::OneOffQuery;
 
 const STREAM: &str = "CREATE STREAM t (ts timestamp, n int, s string)";
 /// The length of a chunk with the cache off, and at the end of a partition.
@@ -144,8 +145,7 @@ fn client(session: &Session) -> Vec<(String, String)> {
 }
 
 fn parse(text: &str) -> OneOffQuery {
-    let (Statement::Ask(query), _) = &parse_script(text).unwrap()[0] else { panic!("{text}") };
-    OneOffQuery::clone(query)
+    one_off(text).unwrap()
 }
 
 fn time_ms(n: i64) -> i64 {

@@ -4,7 +4,8 @@ use super::*;
 use crate::catalog::to_json;
 use serde_json::json;
 use wellhead_base::env::Rng;
-use wellhead_streams::sql::stored::SimpleSelect;
+use wellhead_session::identity::is_same_definition;
+use wellhead_sql::parse::SimpleSelect;
 
 #[test]
 fn a_replacement_keeps_offsets_and_rebuilds_state_and_a_drop_cleans_up() {
@@ -149,6 +150,25 @@ fn mutated_statements_cause_no_panic() {
             let again = wellhead_session::parse_script(&statement.text);
             assert_eq!(again.expect(&script).len(), 1, "{script}");
         }
+    }
+}
+
+#[test]
+fn a_definition_may_differ_in_layout_but_not_in_meaning() {
+    let view = "CREATE MATERIALIZED VIEW v AS SELECT k, sum(n) AS total FROM t WHERE k <> 'a' \
+                GROUP BY k, TUMBLE(at, '1s') GRACE '2s'\nUSING DIALECT postgres";
+    for (from, to, is_same) in [
+        ("CREATE", "CREATE OR REPLACE", true),
+        ("VIEW", "view IF NOT EXISTS", true),
+        (" FROM ", " -- a comment\n  from ", true),
+        ("sum(n)", "SUM( n )", true),
+        ("total", "Total", false),
+        ("'a'", "'A'", false),
+        ("'2s'", "'3s'", false),
+        ("v AS", "v WITH (partitions = 2) AS", false),
+        ("postgres", "postgres TIME ZONE 'Europe/Oslo'", false),
+    ] {
+        assert_eq!(is_same_definition(view, &view.replace(from, to)), is_same, "{to}");
     }
 }
 

@@ -86,7 +86,7 @@ impl Binder<'_> {
             }
             return Ok(None);
         };
-        match self.grouping_sets(groups, self.text.constant_groups && self.usage.depth == 0) {
+        match self.grouping_sets(groups, false) {
             Err(e)
                 if self.mode == Mode::Continuous
                     && e.typed_cause() == Some(Cause::InvalidGroupKey) =>

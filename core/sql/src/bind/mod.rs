@@ -10,7 +10,7 @@
 
 mod binder;
 mod calls;
-pub mod clauses;
+mod clauses;
 mod describe;
 mod expression;
 mod from;

@@ -298,13 +298,6 @@ impl Pass<'_, '_> {
         Ok(true)
     }
 
-    /// Notes that a clause of the outermost query starts here.
-    fn outline(&mut self, part: Part, position: Position) {
-        if self.outer.is_empty() && !matches!(part, Part::Join(_) | Part::On) {
-            self.found.outline.push((part, position));
-        }
-    }
-
     /// Consumes a streaming clause, if one is next.
     fn streaming_clause(&mut self) -> Result<bool> {
         let in_from = matches!(self.level.clause, Part::From | Part::Join(_) | Part::On);
@@ -334,7 +327,6 @@ impl Pass<'_, '_> {
             }
         } else if let Some(name) = window_name(t, 1).filter(|_| t.accept("WINDOW")) {
             self.level.pending_window = self.window(name)?;
-            self.outline(Part::GroupBy, position);
             return Ok(true);
         }
 
@@ -345,7 +337,6 @@ impl Pass<'_, '_> {
             if self.found.emit.replace(*emit).is_some() || !(t.at_end() || t.at_word("LIMIT")) {
                 return Err(t.unexpected("EMIT ends a query: only LIMIT may follow it"));
             }
-            self.outline(Part::Other, position);
             return Ok(true);
         }
 
@@ -355,7 +346,6 @@ impl Pass<'_, '_> {
             if !(t.at_end() || t.at_word("EMIT") || t.at_word("LIMIT")) {
                 return Err(t.unexpected("STATE TTL ends a statement: only EMIT may follow it"));
             }
-            self.outline(Part::Other, position);
             return Ok(true);
         }
 
@@ -364,7 +354,6 @@ impl Pass<'_, '_> {
             self.flush_window();
             self.standard.push(TokenWithSpan { token: Token::make_keyword("DISTRIBUTE"), span });
             self.level.clause = Part::Other;
-            self.outline(Part::Other, position);
             return Ok(true);
         }
 
@@ -479,7 +468,6 @@ impl Pass<'_, '_> {
         }
 
         self.level.clause = clause;
-        self.outline(clause, position);
         self.mark_start();
         Ok(true)
     }

@@ -3,7 +3,6 @@
 use super::relations::{JoinClauses, TableVersion};
 use super::{RelationName, integer, name_position, unnested};
 use crate::Position;
-use crate::parse::offset;
 use crate::plan::{Emit, TimeWindow};
 use sqlparser::ast;
 use std::collections::HashMap;
@@ -55,20 +54,6 @@ impl Query {
             select.from.len() > 1 || select.from.iter().any(|tables| !tables.joins.is_empty())
         })
     }
-
-    /// Its text, split before each clause that is not in parentheses.
-    pub fn clauses(&self) -> Vec<(Part, &str)> {
-        let bytes = |at: Position| offset(&self.annotations.script, (at.line, at.column).into());
-        let (mut rest, mut clauses) = (self.text.as_str(), Vec::new());
-        for (part, at) in self.annotations.outline.iter().rev() {
-            let (before, clause) = rest.split_at(bytes(*at) - bytes(self.position));
-            clauses.push((*part, clause));
-            rest = before;
-        }
-        clauses.push((Part::Other, rest));
-        clauses.reverse();
-        clauses
-    }
 }
 
 /// The streaming clauses of a query, and the positions that sqlparser does not keep.
@@ -82,14 +67,10 @@ pub struct Annotations {
     pub state_ttl_ms: Option<(i64, Position)>,
     /// The option `ESCAPE_FORMULAS` of COPY.
     pub escape_formulas: bool,
-    /// The integers in GROUP BY are constants, as in release 0.2.0.
-    pub constant_groups: bool,
     /// [`Query::written_row_limit`], until a reader takes it.
     pub row_limit: Option<u64>,
     /// A program has generated the text, so its positions mean nothing to the user.
     pub is_generated: bool,
-    /// Decides `BoundQuery::is_basic` for a query that a program may have edited.
-    pub is_basic: Option<bool>,
     /// Every JOIN, in the order of the text.
     pub joins: Vec<JoinClauses>,
     /// Every FOR SYSTEM_TIME AS OF, also those of `joins`.
@@ -101,7 +82,6 @@ pub struct Annotations {
     pub(crate) deepest_query: (usize, Position),
     /// Where each expression starts, by the line and column of its SELECT.
     pub(crate) starts: HashMap<(u64, u64, Part), Vec<Position>>,
-    pub(crate) outline: Vec<(Part, Position)>,
     /// All keywords and identifiers, in uppercase.
     pub(crate) words: HashMap<String, Vec<Position>>,
 }

@@ -1,4 +1,4 @@
-//! Expressions over names as they are written, which the public syntax tree of `streams` has.
+//! Expressions over names as they are written, for the rules that precede the binder.
 
 use super::arguments_of;
 use crate::aggregate;

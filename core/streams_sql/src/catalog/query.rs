@@ -1,9 +1,9 @@
 //! Adds queries to the plan: CREATE ... AS, and the nodes of the relations that they read.
 
+use super::basic::is_basic;
 use super::columns::{self, WithRankingKeys};
 use super::{Catalog, CatalogObject, Entry, pitfalls};
 use crate::backend::{self, Context, Relation};
-use crate::compat::is_basic;
 use crate::expr::{Expr, call, col};
 use crate::format::Format;
 use crate::logical_types::LogicalTypes;

@@ -60,6 +60,11 @@ pub fn execute_optimized(
 }
 
 impl Catalog {
+    /// Applies a statement to an application's plan. On error, nothing has changed.
+    pub fn execute(&mut self, plan: &mut released::Plan, s: &Statement) -> Result<QueryResult> {
+        Plan::edit(plan, |plan| self.execute_logged(plan, s))
+    }
+
     /// Like [`Self::execute_in`], for an application, which logs the warnings.
     pub(crate) fn execute_logged(&mut self, plan: &mut Plan, s: &Statement) -> Result<QueryResult> {
         let result = self.execute_in(plan, s)?;

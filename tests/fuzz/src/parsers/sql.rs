@@ -1,7 +1,9 @@
 //! SQL scripts: parsed, bound and planned, as continuous and as one-off queries.
 
 use wellhead::streams::Plan;
-use wellhead::streams::sql::{Catalog, Statement, parse_script};
+use wellhead::streams::sql::Catalog;
+use wellhead_sql::parse::Grammar;
+use wellhead_sql::syntax::Statement;
 use wellhead_sql::{Mode, bind};
 
 const DECLARATIONS: &str = "
@@ -18,12 +20,12 @@ pub fn sql(data: &[u8]) {
     let Ok(mut script) = parse_script(&text) else { return };
     script.extend(parse_script(&text.replace("EMIT CHANGES", "")).unwrap_or_default());
     let (mut catalog, mut plan) = (Catalog::new(), Plan::default());
-    for (declaration, _) in parse_script(DECLARATIONS).unwrap() {
+    for declaration in parse_script(DECLARATIONS).unwrap() {
         catalog.execute(&mut plan, &declaration).unwrap();
     }
-    for (statement, _) in script.iter().filter(|(statement, _)| is_offline(statement)) {
-        if let Statement::Ask(query) = statement
-            && let Ok(bound) = bind(&query.into(), &catalog, Mode::OneOff)
+    for statement in script.iter().filter(|statement| is_offline(statement)) {
+        if let Statement::OneOff { query, .. } = statement
+            && let Ok(bound) = bind(query, &catalog, Mode::OneOff)
         {
             assert!(!bound.to_string().is_empty());
         }
@@ -34,6 +36,11 @@ pub fn sql(data: &[u8]) {
             Plan::from_json(&plan.to_json()).unwrap().check().unwrap();
         }
     }
+}
+
+fn parse_script(text: &str) -> wellhead::Result<Vec<Statement>> {
+    let script = wellhead_sql::parse::parse_script(text, Grammar::Prompt)?;
+    Ok(script.into_iter().map(|parsed| parsed.statement).collect())
 }
 
 fn is_offline(statement: &Statement) -> bool {

@@ -3,10 +3,11 @@
 use super::log::SimRecord;
 use super::statements::{checked, program, record};
 use super::{ALL, NONE, SimApplication, each_seed};
-use crate::sql::{Session, parse_one};
+use crate::sql::Session;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_client::TopicPartition;
+use wellhead_sql::parse::{Grammar, parse_script};
 use wellhead_streams_plan::Checked;
 use wellhead_streams_plan::released::Plan;
 
@@ -27,8 +28,9 @@ fn reader(kind: &str, select: &str) -> Arc<Checked> {
     session.run(&declarations).unwrap();
     let (mut catalog, mut plan) = (session.catalog().clone(), Plan::default());
     catalog.detach();
-    let statement = parse_one(&format!("CREATE TABLE out AS SELECT {select}")).unwrap();
-    catalog.execute(&mut plan, &statement).expect(select);
+    let script =
+        parse_script(&format!("CREATE TABLE out AS SELECT {select}"), Grammar::Application);
+    catalog.execute(&mut plan, &script.unwrap()[0].statement).expect(select);
     assert!(plan.with_released_rules().has_extensions());
     Arc::new(Checked::of(&plan).unwrap())
 }

@@ -1,9 +1,13 @@
-//! Table-driven tests of the canonical text of statements and of syntax errors.
+//! The causes and positions of syntax errors, and the bounds of the parser.
 
-use super::*;
-use crate::expr::Expr;
-use crate::plan::{Emit, Window};
-use crate::*;
+use crate::{Session, expr, is_complete, parse_one, plan};
+use wellhead_base::Result;
+use wellhead_sql::parse::{Grammar, parse_script};
+use wellhead_sql::syntax::{Parsed, Statement};
+
+fn parse(script: &str) -> Result<Vec<Parsed>> {
+    parse_script(script, Grammar::Application)
+}
 
 /// The error of a script, over streams that have every column that these tests name.
 fn refusal(text: &str) -> String {
@@ -15,152 +19,13 @@ fn refusal(text: &str) -> String {
     session.run(text).map_or_else(|e| e.message().to_owned(), |_| "accepted".to_owned())
 }
 
-/// Each input and its canonical text; both parse to the same statement.
-const STATEMENTS: &[(&str, &str)] = &[
-    (
-        "create stream bids (auction int key, price double, \"when\" timestamp, tags \
-             list<string>) with (topic='bids', format='json', key_format='text', timestamp='when', \
-             partitions=4, strict=true)",
-        "CREATE STREAM bids (auction int KEY, price float, \"when\" timestamp, tags \
-             list<string>) WITH (topic = 'bids', format = 'json', key_format = 'text', timestamp = \
-             'when', partitions = 4, strict = true)",
-    ),
-    (
-        "CREATE TABLE users (id VARCHAR(20) PRIMARY KEY, name TEXT, data json)",
-        "CREATE TABLE users (id string KEY, name string, data json)",
-    ),
-    (
-        "CREATE GLOBAL TABLE IF NOT EXISTS airlines (code string key, name string)",
-        "CREATE GLOBAL TABLE IF NOT EXISTS airlines (code string KEY, name string)",
-    ),
-    ("select * from bids", "SELECT * FROM bids"),
-    (
-        "SELECT price * 1.1 AS gross, upper(item) FROM bids b WHERE b.price > 100",
-        "SELECT (price * 1.1) AS gross, upper(item) FROM bids AS b WHERE (\"b.price\" > 100)",
-    ),
-    (
-        "CREATE TABLE per_user AS SELECT bidder, count(*) AS n FROM bids GROUP BY bidder",
-        "CREATE TABLE per_user AS SELECT bidder, count() AS n FROM bids GROUP BY bidder",
-    ),
-    (
-        "CREATE TABLE hot WITH (topic='hot-items', partitions=2) AS SELECT auction, sum(price) \
-             total, avg(price), count(distinct bidder) u FROM bids GROUP BY auction, TUMBLE(ts, \
-             '10 seconds') GRACE '1s' HAVING count(*) > 3 EMIT FINAL",
-        "CREATE TABLE hot WITH (topic = 'hot-items', partitions = 2) AS SELECT auction, \
-             sum(price) AS total, mean(price), count_distinct(bidder) AS u FROM bids GROUP BY \
-             auction, TUMBLE(ts, '10000 ms') GRACE '1000 ms' HAVING (count() > 3) EMIT FINAL",
-    ),
-    (
-        "select k, count(*) from s group by hop('10s', interval '2' second), k emit changes",
-        "SELECT k, count() FROM s GROUP BY k, HOP('10000 ms', '2000 ms') EMIT CHANGES",
-    ),
-    (
-        "select count(*) from s window session (30 seconds) group by k",
-        "SELECT count() FROM s GROUP BY k, SESSION('30000 ms')",
-    ),
-    (
-        "select count(*) from s group by slide(ts, '1 hour') emit every",
-        "SELECT count() FROM s GROUP BY SLIDE(ts, '3600000 ms') EMIT EVERY",
-    ),
-    (
-        "select o.id, p.amount from orders o left join payments p within '10 seconds' grace \
-             period '5s' on o.id = p.order_id and p.kind = o.kind",
-        "SELECT \"o.id\", \"p.amount\" FROM orders AS o LEFT JOIN payments AS p WITHIN '10000 \
-             ms' GRACE '5000 ms' ON \"o.id\" = \"p.order_id\" AND \"o.kind\" = \"p.kind\"",
-    ),
-    (
-        "select a.*, b.v.x.y from a full outer join b within ('1s', '2s') on a.k = b.k",
-        "SELECT a.*, json_get(\"b.v\", '$.x.y') FROM a FULL OUTER JOIN b WITHIN ('1000 ms', \
-             '2000 ms') ON \"a.k\" = \"b.k\"",
-    ),
-    ("select payload.user.id from s", "SELECT json_get(payload, '$.user.id') FROM s"),
-    (
-        "select approx_quantile(delay, 0.99) p99, last_value(x), array_agg(y) from s group by \
-             k",
-        "SELECT approx_quantile(delay, 0.99) AS p99, last(x), collect(y) FROM s GROUP BY k",
-    ),
-    (
-        "insert into alerts select * from bids where price > 1000",
-        "INSERT INTO alerts SELECT * FROM bids WHERE (price > 1000)",
-    ),
-    ("show streams", "SHOW STREAMS"),
-    ("show tables;", "SHOW TABLES"),
-    ("list topics", "SHOW TOPICS"),
-    ("show queries", "SHOW QUERIES"),
-    ("explain select * from a", "EXPLAIN SELECT * FROM a"),
-    ("terminate query q_1", "TERMINATE q_1"),
-    ("drop stream s delete topic", "DROP STREAM s DELETE TOPIC"),
-    (
-        "insert into s values (1, 'x', null), (2, 'y', 1.5)",
-        "INSERT INTO s VALUES (1, 'x', NULL), (2, 'y', 1.5)",
-    ),
-    (
-        "insert into s (a, b) values (-1, timestamp '2024-01-01')",
-        "INSERT INTO s (a, b) VALUES (-1, TIMESTAMP '2024-01-01T00:00:00.000Z')",
-    ),
-    ("select x from a emit changes limit 3", "SELECT x FROM a EMIT CHANGES LIMIT 3"),
-    ("describe \"my stream\"", "DESCRIBE \"my stream\""),
-    ("drop table if exists t", "DROP TABLE IF EXISTS t"),
-    (
-        "create or replace stream s as select * from a",
-        "CREATE OR REPLACE STREAM s AS SELECT * FROM a",
-    ),
-    (
-        "create or replace table t (id int, n int, primary key (id))",
-        "CREATE OR REPLACE TABLE t (id int KEY, n int)",
-    ),
-    ("describe stream s", "DESCRIBE s"),
-    ("describe stream", "DESCRIBE stream"),
-    ("select x from a limit 3 emit changes", "SELECT x FROM a EMIT CHANGES LIMIT 3"),
-    ("SELECT \"from\" FROM \"select\" -- a comment", "SELECT \"from\" FROM \"select\""),
-];
-
 #[test]
-fn statements() {
-    for &(text, want) in STATEMENTS {
-        let s = parse_one(text).unwrap_or_else(|e| panic!("{text}: {}", e.message()));
-        assert_eq!(s.to_string(), want, "{text}");
-        assert_eq!(parse_one(want).map_err(|e| e.message().to_owned()), Ok(s), "{want} reads back");
-    }
-}
-
-#[test]
-fn a_statement_as_data() {
-    let s =
-        parse_one("SELECT k, sum(v) FROM s x WHERE x.v > 1 GROUP BY k, TUMBLE('1m') EMIT FINAL")
-            .unwrap();
-    let want = Query {
-        items: vec![
-            Item::Expr { expr: Expr::Col("k".into()), name: None },
-            Item::Expr { expr: expr::call("sum", [expr::col("v")]), name: None },
-        ],
-        from: From { name: "s".into(), alias: Some("x".into()) },
-        joins: vec![],
-        filter: Some(expr::col("x.v").gt(1)),
-        group_by: vec![Expr::Col("k".into())],
-        window: Some(Windowed {
-            window: Window::Tumbling { size_ms: 60_000 },
-            time: None,
-            grace_ms: None,
-        }),
-        having: None,
-        emit: Some(Emit::Final),
-        limit: None,
-        places: QueryPositions::default(),
-    };
-    assert_eq!(s, Statement::Select(want));
-}
-
-#[test]
-fn several_statements() {
-    let all = parse("; CREATE STREAM a (x int);; SELECT * FROM a; -- the end\n").unwrap();
+fn empty_statements_are_skipped() {
     assert_eq!(
-        all.iter().map(ToString::to_string).collect::<Vec<_>>(),
-        ["CREATE STREAM a (x int)", "SELECT * FROM a"]
+        parse("; CREATE STREAM a (x int);; SELECT * FROM a; -- the end\n").unwrap().len(),
+        2
     );
-    assert_eq!(parse("  -- nothing").unwrap(), []);
-    assert!(parse_one("").unwrap_err().message().contains("no statement"));
-    assert!(parse_one("SHOW TABLES; SHOW TABLES").unwrap_err().message().contains("found 2"));
+    assert!(parse("  -- nothing").unwrap().is_empty());
 }
 
 #[test]
