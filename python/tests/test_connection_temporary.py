@@ -108,3 +108,11 @@ if os.fork() == 0:
 os.wait()
 """
     assert python(script).stdout == "[(6,)]\n"
+
+
+def test_a_drop_can_keep_its_topic(db):
+    db.execute("CREATE MATERIALIZED VIEW total AS SELECT sum(n) AS n FROM raw")
+    assert rows(db, "SELECT n FROM total") == [(7,)]
+    db.execute("DROP MATERIALIZED VIEW total KEEP TOPIC")
+    assert rows(db, "SHOW QUERIES") == []
+    assert rows(db, "SELECT n FROM total") == [(7,)]

@@ -67,10 +67,13 @@ type EachPart<'a> = dyn FnMut(Output) -> Result<()> + 'a;
 
 impl Connection {
     /// Takes the properties of a client and of a schema registry. `timeout` limits each request.
-    /// Results have physical values.
+    /// Results have physical values. `max.timestamp.ahead.ms` applies to queries with EMIT.
     pub fn new(properties: &[(String, String)], timeout: Duration) -> Result<Connection> {
-        let options = SessionOptions { keeps_physical: true, ..SessionOptions::default() };
-        Ok(Connection::with_options(Namespace::new(properties, timeout)?, options))
+        let (streams_properties, client): (Vec<_>, Vec<_>) =
+            properties.iter().cloned().partition(|(name, _)| name == "max.timestamp.ahead.ms");
+        let options =
+            SessionOptions { keeps_physical: true, streams_properties, ..Default::default() };
+        Ok(Connection::with_options(Namespace::new(&client, timeout)?, options))
     }
 
     pub fn with_options(names: Namespace, options: SessionOptions) -> Connection {

@@ -94,11 +94,7 @@ pub(crate) fn describe(catalog: &Catalog, name: &str) -> Result<Vec<(String, Str
     let is_view = catalog.definition_of(name).is_some_and(|d| d.is_view);
     let describe = |(column, ty): (String, SqlType)| {
         let rules = declared.columns.iter().find(|rules| rules.name == column);
-        let mut text = match ty {
-            SqlType::Decimal { precision, scale } => format!("numeric({precision}, {scale})"),
-            SqlType::Timestamp => "timestamp(3) with time zone".to_owned(),
-            _ => declared_type_name(&declared_target(&declared, &column, ty)),
-        };
+        let mut text = described_type(&declared_target(&declared, &column, ty));
         if !is_view && schema.key_fields().iter().any(|field| field.name == column) {
             text += if kind == Kind::Stream { " KEY" } else { " PRIMARY KEY" };
         } else if rules.is_some_and(|rules| rules.is_required) {
@@ -108,6 +104,15 @@ pub(crate) fn describe(catalog: &Catalog, name: &str) -> Result<Vec<(String, Str
         (column, text + &default.map_or(String::new(), |value| format!(" DEFAULT {value}")))
     };
     Ok(catalog.columns(name)?.into_iter().map(describe).collect())
+}
+
+/// A type as DESCRIBE names it.
+pub(crate) fn described_type(target: &Target) -> String {
+    match target.ty {
+        SqlType::Decimal { precision, scale } => format!("numeric({precision}, {scale})"),
+        SqlType::Timestamp => "timestamp(3) with time zone".to_owned(),
+        _ => declared_type_name(target),
+    }
 }
 
 fn declared_type_name(target: &Target) -> String {

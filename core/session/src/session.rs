@@ -3,6 +3,7 @@
 use crate::bounded::StreamsEngine;
 use crate::engine::{self, Engine, EngineOptions};
 use crate::guard::{Admission, QueryGuard};
+use crate::information_schema::described_type;
 use crate::namespace::{AwaitWriters, Namespace, is_file};
 use crate::push::PushQuery;
 use crate::scope::Scope;
@@ -85,8 +86,8 @@ impl Session {
         sink.warnings(scope.warnings.clone());
         let outcome = match &parsed.statement {
             Statement::OneOff { query, describes } => {
-                let is_strict = query.annotations.postgres.is_some();
-                self.one_off(&one_off_query(query, *describes)?, is_strict, scope, sink)
+                let is_postgres = query.annotations.postgres.is_some();
+                self.one_off(&one_off_query(query, *describes)?, is_postgres, scope, sink)
             }
             Statement::Select(query) => self.push(query, scope, sink),
             local @ (Statement::Explain(_) | Statement::Describe(_)) => {
@@ -127,11 +128,11 @@ impl Session {
         sink.listing(["name", "what"], all)
     }
 
-    /// With `is_strict`, a value that cannot be computed fails the query.
+    /// With `is_postgres`, a value that cannot be computed fails the query.
     fn one_off(
         &mut self,
         query: &OneOffQuery,
-        is_strict: bool,
+        is_postgres: bool,
         scope: &Scope,
         sink: &mut dyn RowSink,
     ) -> Result<()> {
@@ -146,14 +147,17 @@ impl Session {
         let (schema, types) = (result.schema(), result.types());
         if query.describes {
             let names = schema.fields().iter().map(|field| field.name.clone());
-            let rows = names.zip(types.iter().map(ToString::to_string));
+            let type_name = |ty: &SqlType| {
+                if is_postgres { described_type(&ty.clone().into()) } else { ty.to_string() }
+            };
+            let rows = names.zip(types.iter().map(type_name));
             return sink.listing(["column", "type"], rows.collect());
         }
         sink.set_types(&types);
         sink.rows(&printable(Chunk::empty(&schema), &types, keeps_physical)?)?;
         while sink.wants_more() {
             let next = result.next(&mut || sink.wants_more())?;
-            if let Some(why) = result.failure().filter(|_| is_strict) {
+            if let Some(why) = result.failure().filter(|_| is_postgres) {
                 return Err(Error::invalid_arg(why));
             }
             if let Some(why) = refuses_unreadable.then(|| result.unreadable()).flatten() {

@@ -121,10 +121,6 @@ impl Outcome {
 
         let text = |t: &str| Scalar::String(t.to_owned());
         let mut with = vec![("format".to_owned(), text(format))];
-        if let Some(Format::Registered(r)) = &self.format {
-            let shown: Vec<String> = r.registry.split(',').map(without_credentials).collect();
-            with.push(("registry".to_owned(), text(&shown.join(","))));
-        }
         if self.columns.iter().any(key) {
             with.push(("key_format".to_owned(), text("text")));
         }
@@ -622,17 +618,4 @@ fn check_complete(files: &[FileOutcome]) -> Result<()> {
         }
     }
     Ok(())
-}
-
-fn without_credentials(url: &str) -> String {
-    match url.split_once("://") {
-        Some((scheme, rest)) => {
-            let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-            format!(
-                "{scheme}://{}{path}",
-                authority.rsplit_once('@').map_or(authority, |(_, host)| host)
-            )
-        }
-        None => url.to_owned(),
-    }
 }

@@ -68,7 +68,7 @@ impl FileEncoder for ParquetFile {
 fn stored(column: &ArrayRef, ty: &SqlType) -> Result<ArrayRef> {
     match ty {
         // Parquet's own intervals cannot be negative, so these stay text.
-        SqlType::Interval | SqlType::Json => to_physical(column, ty),
+        SqlType::Interval | SqlType::PgInterval | SqlType::Json => to_physical(column, ty),
         SqlType::List(of) if **of == SqlType::Json => to_physical(column, ty),
         _ if needs_export(column.data_type(), ty) => ty.export(&to_physical(column, ty)?),
         _ => Ok(column.clone()),

@@ -93,11 +93,11 @@ impl Table {
         }
     }
 
-    /// Gives a text file's columns with microseconds the type of the dialect `postgres`.
+    /// Gives a file's columns with microseconds the type of the dialect `postgres`.
     pub(crate) fn with_microseconds(mut self) -> Table {
         for ((_, ty), field) in self.columns.iter_mut().zip(self.schema.fields()) {
-            if matches!(self.source, InputSource::Files(_))
-                && matches!(field.data_type(), DataType::Timestamp(TimeUnit::Microsecond, _))
+            if let DataType::Timestamp(TimeUnit::Microsecond | TimeUnit::Nanosecond, _) =
+                field.data_type()
             {
                 *ty = SqlType::PgTimestampTz;
             }

@@ -5,7 +5,7 @@ use super::rows::{Block, Rows};
 use super::value::{Value, identifier};
 use crate::input::{Input, InputSource, Table};
 use crate::output::needs_export;
-use arrow_schema::DataType;
+use arrow_schema::{DataType, TimeUnit};
 use std::collections::BTreeMap;
 use wellhead_base::{Error, Result, paths};
 use wellhead_expr::expr::{Expr, PSEUDO, Scalar, call, lit};
@@ -97,9 +97,14 @@ impl Translator<'_> {
             let text = Typed::new(self.define(value, SqlType::Time), SqlType::Time);
             return self.scalar(&scanned(text).expr);
         }
+        if let (DataType::Timestamp(unit, _), SqlType::PgTimestampTz) = (&value.ty, ty) {
+            // Through integers, because Arrow would take a time without a zone for a local one.
+            let utc = |unit| DataType::Timestamp(unit, Some("+00:00".into()));
+            let instant = value.cast(&DataType::Int64).cast(&utc(*unit));
+            return self.physical(&instant.cast(&utc(TimeUnit::Microsecond)), ty);
+        }
         let is_uuid = *ty == SqlType::String && value.ty == DataType::FixedSizeBinary(16);
-        let is_stored_as_text = is_uuid || *ty == SqlType::PgTimestampTz;
-        if is_stored_as_text { self.physical(&value, ty) } else { Ok(value) }
+        if is_uuid { self.physical(&value, ty) } else { Ok(value) }
     }
 }
 

@@ -30,6 +30,9 @@ impl Binder<'_> {
     pub fn condition(&mut self, e: &E) -> Result<Expr> {
         self.expect_parameter(e, SqlType::Bool);
         let value = self.expr(e)?;
+        if value.expr == Expr::Lit(Scalar::Null) {
+            return Ok(value.expr.cast(Type::Bool));
+        }
         typing::condition(value.clone()).map(|condition| condition.expr).map_err(|_| {
             let Typed { expr, ty, .. } = value;
             Error::invalid_arg(format!(

@@ -249,6 +249,9 @@ impl TokenCursor<'_> {
         let Statement::Drop { kind, name, if_exists, delete_topic } = drop else {
             unreachable!("it starts with DROP")
         };
+        if !delete_topic && self.accept_all(&["KEEP", "TOPIC"]) {
+            return Ok(Some(Statement::Drop { kind, name, if_exists, delete_topic }));
+        }
         let cascade = !self.accept("RESTRICT") && self.accept("CASCADE");
         let kind = if kind == Kind::GlobalTable { Kind::Table } else { kind };
         Ok(Some(Statement::DropWithData { kind, name, if_exists, delete_topic, cascade }))
