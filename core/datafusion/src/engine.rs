@@ -27,7 +27,7 @@ use wellhead_query::cache::ScanCache;
 use wellhead_query::executor::{ARGUMENTS, Executor, FunctionKind, SETTINGS, plain_error};
 use wellhead_query::export::ResultSink;
 use wellhead_query::input::InputSource;
-use wellhead_query::limits::{MemoryLimit, STACK_BYTES};
+use wellhead_query::limits::MemoryLimit;
 use wellhead_query::output::SqlType;
 use wellhead_query::scan::Cluster;
 use wellhead_query::warnings::QueryWarnings;
@@ -36,6 +36,10 @@ use wellhead_streams::Schema;
 use wellhead_streams::sql::memory::rlimit_bytes;
 use wellhead_streams::sql::{Catalog, OneOffQuery};
 
+/// The stack of a thread that plans: virtual memory, of which a plain query touches little. An
+/// unoptimized parser takes over 200 KB for each level of the generated SQL.
+const STACK_BYTES: usize = if cfg!(debug_assertions) { 512 << 20 } else { 64 << 20 };
+const STACK_BYTES_MIN: usize = 8 << 20;
 const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Spill files that are merged at once. An unbounded merge takes the whole pool, and starves the
 /// operator or Parquet writer that consumes its rows.
@@ -78,7 +82,7 @@ impl Engine {
         let threads = memory.partitions();
         // Stacks count against an rlimit in full, also those of threads that read and spill.
         let stack_bytes = rlimit_bytes("/".as_ref())
-            .map_or(STACK_BYTES, |left| (left / 64 / threads).clamp(STACK_BYTES / 8, STACK_BYTES));
+            .map_or(STACK_BYTES, |left| (left / 64 / threads).clamp(STACK_BYTES_MIN, STACK_BYTES));
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
         // Plans are walked recursively, and a long chain of ANDs is a deep tree.
         runtime

@@ -9,9 +9,6 @@ use wellhead_base::{Error, Result};
 pub use wellhead_sql::with_large_stack;
 pub use wellhead_streams::sql::memory::MemoryLimit;
 
-/// The stack of a thread that plans: virtual memory, of which a plain query touches little.
-pub const STACK_BYTES: usize = 64 * 1024 * 1024;
-
 /// Whether a function makes a list of any length from small arguments. DataFusion allocates it
 /// outside its memory pool.
 pub(crate) fn generates_lists(function: &str) -> bool {
