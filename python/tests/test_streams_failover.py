@@ -174,11 +174,11 @@ def test_the_listener_gives_nothing_without_the_secret(program: WordCount) -> No
     assert counts(apps[1]) == {1}
     entry = program.consumer(program.endpoints, 1, "read_committed").poll(TIMEOUT_S)
     address = ("127.0.0.1", json.loads(entry.value())["port"])
-    greeting = b"WHQUERY1" + bytes(32)
-    for sent in [b"GET / HTTP/1.1".ljust(40), greeting + bytes(20), greeting + b"\xff" * 4]:
+    for sent in [b"GET / HTTP/1.1".ljust(40), bytes(40)]:
         with socket.create_connection(address, TIMEOUT_S) as connection:
             connection.sendall(sent)
-            assert len(connection.makefile("rb").read()) == len(greeting)
+            response = connection.makefile("rb").read()
+            assert (response[0], len(response)) == (0x15, 7), "only a TLS alert"
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     with context.wrap_socket(socket.create_connection(address, TIMEOUT_S)) as connection:
@@ -259,6 +259,26 @@ def test_a_member_without_standbys_shares_the_group(
     """Such a member sends the same JoinGroup as release 2."""
     for app in [program.start(config) for config in configs]:
         await_metrics(app, tasks=2)
+
+
+def test_a_process_refuses_to_run_beside_an_older_member(program: WordCount) -> None:
+    """The client id of release 0.4 lacks the newest protocol."""
+    config = {"bootstrap.servers": program.address, "group.id": program.id}
+    config |= {"client.id": "old-wh.3-wh.2", "partition.assignment.strategy": "copartitioned"}
+    with wellhead.Consumer({**config, "heartbeat.interval.ms": 50}) as older:
+        program.start({}).stop(TIMEOUT_S)
+        older.subscribe([program.topic])
+        app = Member(program.id, program.address, {"heartbeat.interval.ms": 50})
+        app.sql(program.sql)
+
+        def poll() -> object:
+            older.poll(0.05)
+            return app.error
+
+        heard(lambda: older.poll(0.05), lambda _: bool(older.assignment()))
+        app.start()
+        heard(poll, bool)
+        assert "cannot run beside its member old-wh.3-wh.2" in str(app.error)
 
 
 def fixed_identity(program: WordCount) -> dict[str, Any]:

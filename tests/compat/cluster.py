@@ -175,9 +175,6 @@ class Cluster:
         meta = AdminClient({"bootstrap.servers": self.address}).list_topics(topic, PATIENCE_S)
         return self.nodes[meta.topics[topic].partitions[0].leader - 1].address
 
-    def registry_url(self) -> str:
-        return f"http://root:root%27s@{self.running[0].registry}"
-
     def everything(self) -> Json:
         """As `kit.everything`, with replicas, users, rights, quotas and schemas."""
         found = kit.everything(self.address)

@@ -9,7 +9,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -129,7 +129,9 @@ def records(
 def configs(admin: AdminClient, kind: ResourceType, names: list[str]) -> dict[str, Any]:
     """What was set while the cluster ran."""
     # A call takes one broker at most.
-    asked = {r: f for n in names for r, f in admin.describe_configs([ConfigResource(kind, n)]).items()}
+    asked = {
+        r: f for n in names for r, f in admin.describe_configs([ConfigResource(kind, n)]).items()
+    }
     dynamic = {
         ConfigSource.DYNAMIC_TOPIC_CONFIG.value,
         ConfigSource.DYNAMIC_BROKER_CONFIG.value,
@@ -214,16 +216,15 @@ def differences(want: Any, got: Any, at: str) -> list[str]:
     return [f"{at}: was {was}, is {is_}"]
 
 
-def start_sql(address: str, script: Path, state: Path) -> "subprocess.Popen[bytes]":
-    """Its queries run until they are stopped. A killed one is missed after six seconds."""
-    options = ["-k", "--state-dir", state, "-X", "session.timeout.ms=6000"]
-    command = [WELLHEAD, "sql", "-b", address, *options, "-f", script]
-    return subprocess.Popen([str(c) for c in command], stderr=subprocess.DEVNULL)
+def shell(address: str, statements: str, *more: str) -> list[Any]:
+    """Runs statements in PostgreSQL's dialect, and returns what they print."""
+    options = ["-b", address, "--json", "--timeout", 50, *more, f"--command={statements}"]
+    return [json.loads(line) for line in run(WELLHEAD, "shell", *options).splitlines()]
 
 
-def run_sql(address: str, script: Path, state: Path, *more: str) -> None:
-    """Runs queries over all that is there."""
-    run(WELLHEAD, "sql", "-b", address, "--state-dir", state, "--timeout", 50, *more, "-f", script)
+def catch_up(address: str, *relations: str, options: Sequence[str] = ()) -> None:
+    """A read waits for the stored queries that feed it."""
+    shell(address, "; ".join(f"SELECT count(*) FROM {name}" for name in relations), *options)
 
 
 def run_python(address: str, state: Path) -> None:

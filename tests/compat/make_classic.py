@@ -36,8 +36,10 @@ def delete_input(d: Deployment) -> None:
 
 
 def populate(d: Deployment) -> None:
-    d.sql((PROGRAMS / "classic.sql").read_text())
-    d.sql(f"INSERT INTO shops VALUES {', '.join(map(repr, classic.CITIES.items()))}")
+    """The subcommand `sql` is that of release 0.5.0."""
+    shops = f"INSERT INTO shops VALUES {', '.join(map(repr, classic.CITIES.items()))}"
+    for statements in ((PROGRAMS / "classic.sql").read_text(), shops):
+        d.command("sql", "--server", "--cache", "off", f"--execute={statements}")
     with wellhead.connect(d.address) as db:
         db.execute("SELECT * FROM labels")  # waits until the lookup has the shops
         classic.write(d.address, 0)

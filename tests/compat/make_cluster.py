@@ -2,13 +2,11 @@
 
 Writes cluster-NAME.expected.json.gz and cluster-NAME.tar.gz, which holds
   clean      the three directories of a cluster that was stopped in order,
-  killed     those of one whose nodes were all killed while records were written,
-  state-sql  the folder of the programs that ran on `clean`.
+  killed     those of one whose nodes were all killed while records were written.
 """
 
 import argparse
 import json
-import shutil
 import subprocess
 import tempfile
 from pathlib import Path
@@ -32,8 +30,7 @@ import wire
 from cluster import USERS, Cluster, Json, Node, Writer, guards, http, logins, registry, until
 from kit import PROGRAMS, WELLHEAD
 from make_data import store_fixture
-from make_topics import PAST_MS, Row, configure, create, make_groups, make_shapes, send, wait
-from wire import FAR_MS
+from make_topics import PAST_MS, configure, create, make_groups, make_shapes, send, wait
 
 #: After so many changes the voters take a snapshot of the metadata.
 SNAPSHOT_ENTRIES = 10_000
@@ -157,24 +154,19 @@ def grow_old(c: Cluster) -> None:
     until("each node has a snapshot", lambda: len(snapshots() - before) == len(c.nodes))
 
 
-def sales(first: int, n: int) -> list[Row]:
-    rows: list[Row] = []
-    for i in range(first, first + n):
-        sale = {"item": f"i{i % 5}", "price": f"{i}.{i % 7}5", "n": i % 9, "paid": i % 4 != 0}
-        rows.append((i % 2, f"shop-{i % 4}", json.dumps(sale), None, FAR_MS + i))
-    return rows
+def values(c: Cluster, topic: str) -> list[list[Any]]:
+    """Those of each partition."""
+    meta = AdminClient({"bootstrap.servers": c.address}).list_topics(topic, timeout=60)
+    counts = {topic: len(meta.topics[topic].partitions)}
+    partitions = kit.records(c.address, counts, "read_committed")[topic]
+    return [[record[4] for record in part["records"]] for part in partitions]
 
 
-def run_programs(c: Cluster, state: Path) -> Json:
-    """Runs the queries and loads the file; gives what has come of them."""
-    script, more = PROGRAMS / "cluster.sql", ["--registry", c.registry_url()]
-    kit.run_sql(c.address, script, state, *more)
+def load(c: Cluster) -> list[list[Any]]:
+    """Loads the file, unless that was done before. Returns the topic's values."""
     file = PROGRAMS / "program-cluster.csv"
     kit.run(c.binary, "load", file, "--topic", "loaded", "-b", c.address)
-    topics = AdminClient({"bootstrap.servers": c.address}).list_topics(timeout=60).topics
-    written = kit.records(c.address, {t: len(topics[t].partitions) for t in ("dear", "loaded")})
-    values = {t: [[r[4] for r in p["records"]] for p in parts] for t, parts in written.items()}
-    return {**kit.tables(c.address, ["per_shop"]), **values}
+    return values(c, "loaded")
 
 
 def make_clean(binary: Path, root: Path) -> Json:
@@ -185,26 +177,11 @@ def make_clean(binary: Path, root: Path) -> Json:
         known = make_topics(c)
         grow_old(c)
         assert not logins(c.nodes[0])
-        create(c.address, "sales", 2)
-        send(c.address, "sales", sales(0, 40))
-        run_programs(c, root / "state-sql")
-        # Their input is taken away: who does not go on from their state has other results.
-        admin = AdminClient({"bootstrap.servers": c.address})
-        wait(admin.delete_records([TopicPartition("sales", p, 20) for p in range(2)]))
+        loaded = load(c)
         everything = c.everything()
         c.stop()
-    # What comes of more input is found out on a copy.
-    more = sales(40, 20)
-    with tempfile.TemporaryDirectory() as folder:
-        copy = Path(folder) / "copy"
-        shutil.copytree(root, copy)
-        with Cluster(binary, copy / "clean") as c:
-            c.open()
-            send(c.address, "sales", more)
-            after = run_programs(c, copy / "state-sql")
-    assert sum(row["sales"] for row in after["per_shop"].values()) == 60, after["per_shop"]
-    assert sum(map(len, after["loaded"])) == 3, after["loaded"]
-    return {"producer": known, "everything": everything, "more_sales": more, "programs": after}
+    assert sum(map(len, loaded)) == 3, loaded
+    return {"producer": known, "everything": everything, "programs": {"loaded": loaded}}
 
 
 def make_killed(binary: Path, root: Path) -> dict[str, Any]:

@@ -20,7 +20,6 @@ from cluster import Json
 from kit import PROGRAMS, WELLHEAD
 from make_data import store_fixture
 from make_features import KINDS, Deployment
-from make_pipelines import catch_up
 from make_topics import wait
 
 #: Only the shutdown uploads, and its restore point never expires.
@@ -58,7 +57,7 @@ def populate(d: Deployment) -> Json:
             DELETE FROM prices WHERE item = 'ham';
             INSERT INTO orders VALUES
               ('tea', 2, '9000-01-01'), ('tea', 0, '2020-01-01'), ('jam', 3, '9000-01-01')""")
-    catch_up(d)
+    kit.catch_up(d.address, "revenue", "pending", "ratios")
     # Without their input, the queries can only continue from their state.
     wait(d.admin.delete_records([TopicPartition("orders", p, OFFSET_END) for p in range(2)]))
 

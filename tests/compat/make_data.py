@@ -4,7 +4,7 @@ WELLHEAD_BIN is its command, PYTHON has its module. Writes data-NAME.expected.js
 could read, and data-NAME.tar.gz, which holds
   clean    a data directory that was stopped in order,
   killed   one that was killed while records and a program of streams were writing,
-  state-*  the folders of the programs that ran on `clean`.
+  state-*  the folders of the programs that ran on them.
 """
 
 import gzip
@@ -27,7 +27,6 @@ from kit import HERE, PROGRAMS, WELLHEAD, Server
 from make_topics import Row, create, make_all, send, until, wait
 from wire import FAR_MS
 
-SQL_TABLES = ["per_who", "per_minute", "per_session", "per_slide", "named", "per_name"]
 PYTHON_TABLES = ["python-running", "python-pages"]
 
 
@@ -42,9 +41,8 @@ def visits(first: int, n: int) -> list[Row]:
 
 def run_programs(root: Path, address: str) -> dict[str, Any]:
     """Gives the tables that they have written."""
-    kit.run_sql(address, PROGRAMS / "state.sql", root / "state-sql")
     kit.run_python(address, root / "state-python")
-    return kit.tables(address, SQL_TABLES + PYTHON_TABLES)
+    return kit.tables(address, PYTHON_TABLES)
 
 
 def make_clean(root: Path) -> dict[str, Any]:
@@ -52,11 +50,6 @@ def make_clean(root: Path) -> dict[str, Any]:
     with Server(root / "clean", *often) as server:
         known = make_all(server.address)
         create(server.address, "visits", 2)
-        create(server.address, "people", 2, cleanup_policy="compact")
-        at = FAR_MS - 1000
-        names = [json.dumps({"name": f"name {i % 4}", "since": at}) for i in range(6)]
-        people = [(i % 2, f"who-{i % 2}{i}", name, None, at) for i, name in enumerate(names)]
-        send(server.address, "people", people)
         send(server.address, "visits", visits(0, 100))
         run_programs(root, server.address)
         # Their input is taken away: who does not go on from their state has other results.
@@ -71,7 +64,7 @@ def make_clean(root: Path) -> dict[str, Any]:
         with Server(copy / "clean") as server:
             send(server.address, "visits", more)
             after = run_programs(copy, server.address)
-    assert sum(row["n"] for row in after["per_who"].values()) == 160, after["per_who"]
+    assert sum(row["n"] for row in after["python-pages"].values()) == 160, after
     return {"producer": known, "everything": everything, "more_visits": more, "tables": after}
 
 
@@ -99,13 +92,14 @@ def make_killed(root: Path) -> dict[str, Any]:
             producer.poll(0.002)
 
     # The program leaves a snapshot of its state, goes on, and is killed when that is old.
-    program = server.address, PROGRAMS / "killed.sql", root / "state-killed"
+    program = [sys.executable, str(PROGRAMS / "killed.py"), server.address]
+    program.append(str(root / "state-killed"))
     write(100)
     producer.flush()
-    kit.run_sql(*program)
+    kit.run(*program)
     [group] = kit.group_names(AdminClient({"bootstrap.servers": server.address}))
     before = wire.committed(server.address, group)
-    running = kit.start_sql(*program)
+    running = subprocess.Popen([*program, "--follow"], stderr=subprocess.DEVNULL)
     write(100)
     until("another commit", lambda: wire.committed(server.address, group) != before)
     write(600)

@@ -36,13 +36,14 @@ PROPERTIES = [
     "broker.session.timeout.ms=9000",
 ]
 TABLES, STREAMS = ("totals", "windows", "top"), ("running", "distinct", "matches")
+STORED = [f"stored_{name}" for name in TABLES + STREAMS]
 #: The bids before the restart, before the kill, and after the upgrade.
 FIRST, SECOND, THIRD = range(600), range(600, 700), range(700, 1000)
 JOBS = ["accepted", "released", "rejected", "accepted out of order"]
 
 
 class Deployment:
-    """A running node or cluster, and the folder with its data, sink target and local state."""
+    """A running node or cluster, and the folder with its data and its sink's target."""
 
     def __init__(self, folder: Path, address: str) -> None:
         self.folder, self.address = folder, address
@@ -55,7 +56,7 @@ class Deployment:
         return [json.loads(line) for line in output.splitlines()]
 
     def sql(self, statements: str) -> list[Any]:
-        return self.command("sql", "--server", "--cache", "off", f"--execute={statements}")
+        return kit.shell(self.address, statements)
 
     def read(self, topic: str, isolation: str = "read_committed") -> list[Any]:
         return kit.records(self.address, {topic: 1}, isolation)[topic][0]["records"]
@@ -119,11 +120,6 @@ class Deployment:
         self.send("bids", *map(json.dumps, bids))
         self.send("asks", json.dumps(bids[-1]))
 
-    def run_local_queries(self) -> Json:
-        options = ["--state-dir", self.folder / "state", "--processing-guarantee=exactly_once_v2"]
-        self.command("sql", *options, f"--execute={script('local')}")
-        return self.results("local")
-
     def results(self, prefix: str) -> Json:
         found: Json = {}
         for name in TABLES:
@@ -139,6 +135,10 @@ class Deployment:
 
 def script(prefix: str) -> str:
     return (PROGRAMS / "features.sql").read_text().replace("OUT", prefix)
+
+
+def store_queries(d: Deployment) -> None:
+    d.sql(script("stored").replace(" WITH (application = 'ID')", ""))
 
 
 @contextmanager
@@ -166,26 +166,24 @@ def before_restart(d: Deployment) -> None:
     d.transaction("writer", "committed", 1).commit_transaction(PATIENCE_S)
     d.transaction("writer", "aborted", 2).abort_transaction(PATIENCE_S)
     d.bid(FIRST)
-    d.sql(script("stored"))
-    d.sql("""CREATE STREAM events (n int);
+    store_queries(d)
+    d.sql("""CREATE STREAM events (n bigint);
         CREATE SINK archive FROM events WITH (connection = 'lake', commit_interval = '100 ms');
-        CREATE TABLE edited AS SELECT item, count(*) AS n FROM bids GROUP BY item;
-        CREATE STREAM copies (n int) WITH (partitions = 1);
-        INSERT INTO copies SELECT n FROM events""")
+        CREATE MATERIALIZED VIEW edited AS SELECT item, count(*) AS n FROM bids GROUP BY item;
+        CREATE STREAM copies (n bigint) WITH (partitions = 1);
+        CREATE QUERY insert_copies_1 AS INSERT INTO copies SELECT n FROM events""")
     until("the copies", lambda: len(d.values("copies")) == 3)
+    kit.catch_up(d.address, *STORED)
     d.sql("PAUSE insert_copies_1")
-    want = d.run_local_queries()
-    until("the stored queries catch up", lambda: d.results("stored") == want)
 
 
 def before_kill(d: Deployment) -> list[Any]:
     """Returns the clients that must outlive the servers."""
     # A rebuild, which gives this state a second generation in its plan topic.
-    d.sql("""CREATE OR REPLACE TABLE edited AS
+    d.sql("""CREATE OR REPLACE MATERIALIZED VIEW edited AS
         SELECT item, count(*) AS n, max(id) AS newest FROM bids GROUP BY item""")
     d.bid(SECOND)
-    want = d.run_local_queries()
-    until("the stored queries catch up", lambda: d.results("stored") == want)
+    kit.catch_up(d.address, *STORED)
     until("the rebuild", lambda: f'"newest":{SECOND[-1]}' in "".join(d.values("edited")))
     until("the sink", lambda: d.archived() == [0, 1, 2])
     # Without their input, the queries can only continue from their state.
@@ -220,7 +218,9 @@ def uninterrupted() -> Json:
         create(d.address, "asks")
         for ids in (FIRST, SECOND, THIRD):
             d.bid(ids)
-        return d.run_local_queries()
+        store_queries(d)
+        kit.catch_up(d.address, *STORED)
+        return d.results("stored")
 
 
 def main(name: str) -> None:

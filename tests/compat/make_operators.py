@@ -26,7 +26,7 @@ from cluster import Json
 from kit import PROGRAMS, WELLHEAD, Server
 from make_data import store_fixture
 from make_features import PROPERTIES, Deployment
-from make_pipelines import FIRST_MS, catch_up
+from make_pipelines import FIRST_MS
 from make_topics import send, until, wait
 
 DAY_MS = 86_400_000
@@ -139,7 +139,7 @@ def populate(d: Deployment, server: Server, webhook: Webhook) -> None:
             (1, 'tea', 100, 10), (2, 'tea', 200, 20), (3, 'tea', 300, 30);
         INSERT INTO trades VALUES (1, 'tea', 15), (2, 'tea', 25), (3, 'tea', 35), (4, 'jam', 5)""")
     alert(d, DELIVERED)
-    catch_up(d)
+    kit.catch_up(d.address, "converted", "daily", "priced")
     assert count_spilled_queries(server) == 2
     for operator in ("join", "aggregate"):  # A fixture must not expire.
         d.command("topic", "alter", changelog(d, operator), "-c", "retention.ms=-1")

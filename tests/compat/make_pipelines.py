@@ -18,7 +18,6 @@ from kit import PROGRAMS, WELLHEAD
 from make_data import store_fixture
 from make_features import KINDS, Deployment, start
 from make_topics import create, until, wait
-from wire import PATIENCE_S
 
 #: 2026-01-01
 FIRST_MS = 1_767_225_600_000
@@ -33,14 +32,13 @@ def order(id_: int) -> tuple[int, str, int, int]:
     return id_, "tea" if id_ % 3 else "jam", id_ % 5, FIRST_MS + id_ * 1000
 
 
-def catch_up(d: Deployment) -> None:
-    with wellhead.QueryClient(d.address) as queries:
-        queries.catch_up(PATIENCE_S)
-
-
 def place_orders(d: Deployment, ids: range) -> None:
-    d.sql(f"INSERT INTO orders VALUES {', '.join(str(order(id_)) for id_ in ids)}")
-    catch_up(d)
+    rows = (
+        f"({id_}, '{item}', {n}, to_timestamp({ms // 1000}))"
+        for id_, item, n, ms in map(order, ids)
+    )
+    d.sql(f"INSERT INTO orders VALUES {', '.join(rows)}")
+    kit.catch_up(d.address, "revenue", "above", "minutes")
 
 
 def dead_letters(d: Deployment) -> int | None:
@@ -50,8 +48,8 @@ def dead_letters(d: Deployment) -> int | None:
 def populate(d: Deployment) -> Json:
     create(d.address, "short_notes", max_message_bytes=1000)
     d.sql((PROGRAMS / "pipelines.sql").read_text())
-    d.sql(f"""INSERT INTO prices VALUES
-            ('tea', 3, '2025-01-01'), ('jam', 7, '2025-01-01'), ('tea', 4, '2025-06-01');
+    d.sql(f"""INSERT INTO prices VALUES ('tea', 3, '2025-01-01'), ('jam', 7, '2025-01-01');
+        UPDATE prices SET price = 4, since = '2025-06-01' WHERE item = 'tea';
         INSERT INTO notes VALUES ('{LONG_NOTE}'), ('fits')""")
     place_orders(d, BEFORE)
     until("the dead letter", lambda: dead_letters(d) == 1)

@@ -4,9 +4,11 @@ from pathlib import Path
 
 import pytest
 
+import adoption
+import kit
 from cluster import Cluster, Json, http, logins, lost
-from kit import HERE, WELLHEAD, differences
-from make_cluster import avro, register, run_programs
+from kit import HERE, PROGRAMS, WELLHEAD, differences
+from make_cluster import avro, load, register, values
 from make_topics import send
 from test_data import Check, go_on_numbering, unpack, write_on
 
@@ -57,12 +59,19 @@ def go_on_registering(c: Cluster, schemas: Json) -> list[str]:
 def check_programs(root: Path, expected: Json) -> list[str]:
     """Queries go on from their state, as their input is gone, and a file is not loaded twice."""
     with Cluster(WELLHEAD, root / "clean") as c:
+        for node in c.nodes:
+            url = f"http://root:root%27s@{node.registry}"
+            node.properties.append(f"wellhead.queries.schema.registry.url={url}")
         c.open()
-        # One partition at a time: a query defines no order between the rows of two partitions.
-        for partition in (0, 1):
-            rows = [row for row in expected["clean"]["more_sales"] if row[0] == partition]
-            send(c.address, "sales", rows)
-            found = run_programs(c, root / "state-sql")
+        found: Json = {"loaded": load(c)}
+        if "more_sales" in expected["clean"]:
+            # One partition at a time: a query defines no order between the rows of two partitions.
+            for partition in (0, 1):
+                rows = [row for row in expected["clean"]["more_sales"] if row[0] == partition]
+                send(c.address, "sales", rows)
+                script = (PROGRAMS / "cluster.sql").read_text()
+                adoption.adopt(c.address, script, f"--registry={url}")
+            found |= kit.tables(c.address, ["per_shop"]) | {"dear": values(c, "dear")}
         return differences(expected["clean"]["programs"], found, "programs")
 
 

@@ -3,6 +3,7 @@
 import gzip
 import json
 import shutil
+import sys
 import tarfile
 import time
 from collections.abc import Callable
@@ -19,6 +20,7 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
+import adoption
 import kit
 import wire
 from kit import HERE, PROGRAMS, WELLHEAD, Server, differences
@@ -28,6 +30,16 @@ OUT_OF_ORDER_SEQUENCE = 45
 
 Json = dict[str, Any]
 Check = Callable[[Path, Json], list[str]]
+
+#: No spelling of `avg` in PostgreSQL's dialect keeps this state, so a program continues it.
+PER_WHO_ID = "wellhead-sql-8916e78ab6f97377"
+PER_WHO = """
+    CREATE STREAM visits (who string KEY, page string, ms int, at timestamp)
+      WITH (timestamp = 'at');
+    CREATE TABLE per_who AS
+      SELECT who, count(*) AS n, sum(ms) AS total, min(ms) AS least, max(ms) AS most,
+        avg(ms) AS mean, count(DISTINCT page) AS pages
+      FROM visits GROUP BY who"""
 
 
 def unpack(fixture: str, root: Path) -> Json:
@@ -39,6 +51,13 @@ def unpack(fixture: str, root: Path) -> Json:
     return expected
 
 
+def send_more_visits(address: str, expected: Json) -> None:
+    producer = Producer({"bootstrap.servers": address, "acks": "all"})
+    for partition, key, value, _, at in expected["clean"]["more_visits"]:
+        producer.produce("visits", value, key, partition, timestamp=at)
+    assert producer.flush(PATIENCE_S) == 0
+
+
 # Each check has a fresh copy of a fixture in `root`, and gives a line for each thing that is wrong.
 
 
@@ -46,11 +65,10 @@ def check_programs(root: Path, expected: Json) -> list[str]:
     """What the programs counted before is in their state: its input is gone."""
     clean = expected["clean"]
     with Server(root / "clean") as s:
-        producer = Producer({"bootstrap.servers": s.address, "acks": "all"})
-        for partition, key, value, _, at in clean["more_visits"]:
-            producer.produce("visits", value, key, partition, timestamp=at)
-        producer.flush(PATIENCE_S)
-        kit.run_sql(s.address, PROGRAMS / "state.sql", root / "state-sql")
+        send_more_visits(s.address, expected)
+        if "per_who" in clean["tables"]:
+            adoption.run_as_program(s.address, PER_WHO_ID, PER_WHO, root / "state-sql")
+            adoption.adopt(s.address, (PROGRAMS / "state.sql").read_text())
         kit.run_python(s.address, root / "state-python")
         return differences(clean["tables"], kit.tables(s.address, list(clean["tables"])), "tables")
 
@@ -184,8 +202,10 @@ def check_killed(root: Path, expected: Json) -> list[str]:
             for a in expected["killed"]["acknowledged"]:
                 if rows.get(tuple(a[:3])) != a[3:]:
                     found.append(f"{turn}: acknowledged and not there: {a}")
-            script = PROGRAMS / "killed.sql"
-            kit.run_sql(s.address, script, root / "state-killed")
+            if adoption.applications(s.address):
+                adoption.adopt(s.address, (PROGRAMS / "killed.sql").read_text())
+            else:
+                kit.run(sys.executable, PROGRAMS / "killed.py", s.address, root / "state-killed")
             counted = kit.tables(s.address, ["clicks_per_who"])["clicks_per_who"]
             found += differences(want, counted, f"{turn}: clicks")
             producer = Producer({"bootstrap.servers": s.address, "acks": "all"})

@@ -12,8 +12,9 @@ import wellhead
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import ConfigResource, ResourceType
 
+import adoption
 from kit import HERE, WELLHEAD, group_names, run
-from make_features import THIRD, Deployment, start
+from make_features import THIRD, Deployment, script, start
 from test_data import Json, unpack
 from wire import PATIENCE_S
 
@@ -95,9 +96,12 @@ def test_queries_resume_from_their_state(d: Deployment, unpacked: Unpacked) -> N
     """The old input is deleted, so only restored state gives the results of a single run."""
     _, expected = unpacked
     # Dropping and renaming a column needs a migration, which reads the stored plan.
-    d.sql("CREATE OR REPLACE TABLE edited AS SELECT item, count(*) AS bids FROM bids GROUP BY item")
+    d.sql("""CREATE OR REPLACE MATERIALIZED VIEW edited AS
+        SELECT item, count(*) AS bids FROM bids GROUP BY item""")
     d.bid(THIRD)
-    assert d.run_local_queries() == expected
+    if "local_totals" in d.admin.list_topics(timeout=PATIENCE_S).topics:
+        adoption.adopt(d.address, script("local"))
+        assert_eventually(lambda: d.results("local"), expected)
     assert_eventually(lambda: d.results("stored"), expected)
     lookup = "SELECT bids FROM edited WHERE item = 'item 0'"
     assert_eventually(lambda: d.sql(lookup), [{"bids": 334}])

@@ -54,9 +54,9 @@ def test_an_asof_join_keeps_both_sides(opened):
         return [row["price"] for row in opened.d.sql("SELECT id, price FROM priced ORDER BY id")]
 
     assert_eventually(prices, [100, 200, 300, None])
-    # A nearer quote, a quote that moves past its trade, a first match, and a trade at an old quote.
-    opened.d.sql("""INSERT INTO quotes VALUES
-            (4, 'tea', 240, 24), (3, 'tea', 300, 40), (5, 'jam', 7, 1);
+    # A nearer quote, a first match, a quote that moves past its trade, and a trade at an old quote.
+    opened.d.sql("""INSERT INTO quotes VALUES (4, 'tea', 240, 24), (5, 'jam', 7, 1);
+        UPDATE quotes SET seq = 40 WHERE id = 3;
         INSERT INTO trades VALUES (5, 'tea', 21)""")
     assert_eventually(prices, [100, 240, 240, 7, 200])
 

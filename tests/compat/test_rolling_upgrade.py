@@ -1,4 +1,4 @@
-"""A rolling upgrade from each release with clusters, while a producer writes and a group reads.
+"""A rolling upgrade from each release in releases.txt, while a producer writes and a group reads.
 
 Three nodes of the release get topics, groups, users, ACLs, quotas and schemas. Each in turn is
 restarted with this version. After each step every node must accept changes and serve those of the

@@ -146,7 +146,6 @@ def kafka(kafka_node, jvm):
 
 
 def pytest_configure(config):
-    config.addinivalue_line("markers", "upgrade: needs the last release, which takes long to build")
     config.addinivalue_line("markers", "slow: `make test-integration` leaves it out")
 
 

@@ -94,7 +94,6 @@ class Container(Namespace):
         self.env = ENVIRONMENT | {key: self.mounted(value) for key, value in env.items()}
         self.log = network.home / f"{name}.log"
         self.log.touch()
-        self.program = WELLHEAD
         number = len(network.containers)
         network.ip(f"link add v{number} type veth peer name eth0 netns {self.holder.pid}")
         network.ip(f"link set v{number} master br0 up")
@@ -115,7 +114,7 @@ class Container(Namespace):
 
     def start(self):
         with open(self.log, "a") as log:
-            command = [*self.enter, self.program, *self.args]
+            command = [*self.enter, WELLHEAD, *self.args]
             self.process = subprocess.Popen(command, env=self.env, stdout=log, stderr=log)
 
     def kill(self):

@@ -1,4 +1,4 @@
-"""Apache Kafka and release 0.3.0 compact an indexed topic, and leave its index files stale."""
+"""Apache Kafka compacts an indexed topic, and leaves its index files stale."""
 
 import shutil
 import subprocess
@@ -6,16 +6,14 @@ import time
 from pathlib import Path
 from typing import Any
 
-import conftest
 import pytest
 import wellhead
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
-from conftest import WELLHEAD, Server, skip, until
+from conftest import WELLHEAD, Server, until
 from jvm import Kafka
 from test_files import everything
 
-RELEASE = Path(__file__).resolve().parents[2] / "build" / "released" / "0.3.0" / "wellhead"
 TOPIC = "events"
 CONFIG = {
     "wellhead.key.index": "true",
@@ -109,19 +107,3 @@ def test_reads_are_right_after_kafka_has_compacted(jvm: Any, tmp_path: Path) -> 
     finally:
         kafka.stop()
     check_after_return(kafka.data, versions)
-
-
-@pytest.mark.upgrade
-def test_reads_are_right_after_release_0_3_has_compacted(tmp_path: Path) -> None:
-    if not RELEASE.exists():
-        skip("the key index after a rollback: release 0.3.0 is not built")
-    data = tmp_path / "data"
-    versions = create_indexed(data)
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(conftest, "WELLHEAD", str(RELEASE))
-        released = Server(data, ["-c", "log.cleaner.backoff.ms=200"])
-    try:
-        extend_and_compact(released.address, data)
-    finally:
-        released.stop()
-    check_after_return(data, versions)

@@ -13,7 +13,7 @@ from functools import partial
 from pathlib import Path
 
 import pytest
-from conftest import REPO, WELLHEAD, Server, until
+from conftest import WELLHEAD, Server, until
 from containers import Container, Network
 from test_deployment import assert_replicated, fill
 
@@ -142,39 +142,6 @@ def test_a_plaintext_cluster_that_enables_tls_agrees_on_a_ca(network: Network) -
     assert len({(data(node) / CA).read_text() for node in nodes}) == 1
     set_up_client(nodes[0])
     assert_replicated(network, "b:9092")
-
-
-@pytest.mark.upgrade
-def test_a_rolling_upgrade_keeps_certificates_until_the_ca_is_replaced(network: Network) -> None:
-    """In 0.2.0, each node generated its own CA."""
-    released = REPO / "build/released/0.2.0/wellhead"
-    a = host(network, "a", "--listen 192.0.2.1:9092 --tls")
-    a.program = released
-    start(a)
-    token = as_owner(a, "cluster token").stdout
-    joining = "--tls --allow-unauthenticated --join a"
-    b = host(network, "b", f"--listen 192.0.2.2:9092 {joining}", token)
-    c = host(network, "c", f"--listen 192.0.2.3:9092 {joining}", token)
-    for node in (b, c):
-        start(node, ready="takes part in cluster")
-    old, new = ((data(node) / CA).read_text() for node in (a, b))
-    trusted = network.home / CA
-    trusted.write_text(old + new)
-    network.client_args = ["-Xsecurity.protocol=SSL", f"-Xssl.ca.location={trusted}"]
-    fill(network, f"{c.address}:9092", "--replication-factor 3")
-    assert "upgrade it" in as_owner(b, "cluster token --rotate").stderr
-
-    certificate = data(a) / "tls.pem"
-    a.program, before = WELLHEAD, certificate.read_text()
-    a.args.append("--allow-unauthenticated")
-    start(a, ready="takes part in cluster")
-    assert (certificate.read_text(), (data(a) / CA).read_text()) == (before, old)
-    as_owner(b, "cluster token --rotate").check_returncode()
-    a.kill()
-    certificate.unlink()
-    start(a, ready="takes part in cluster")
-    trusted.write_text(new)
-    assert_replicated(network, f"{a.address}:9092")
 
 
 def test_rotation_with_a_node_down(network: Network) -> None:

@@ -205,16 +205,12 @@ SUITES: dict[str, Callable[[], list[Job]]] = {
     "go": lambda: [go("./..."), go_vet_and_examples()],
     "compat": lambda: compat("tests/compat"),
     "compat-cluster": lambda: pytest("compat of clusters", 1, "tests/compat", "-m", "cluster"),
-    "upgrade": lambda: [
-        *pytest("rolling upgrade", 1, "tests/compat", "-m", "upgrade"),
-        *pytest("TLS upgrade", 1, "tests/interop/test_tls_cluster.py", "-m", "upgrade"),
-        *pytest("key index rollback", 1, "tests/interop/test_key_index.py", "-m", "upgrade"),
-    ],
+    "upgrade": lambda: pytest("rolling upgrade", 1, "tests/compat", "-m", "upgrade"),
     "packages": lambda: pytest("packages", 1, "tests/packages", *COMPILING),
     "interop": lambda: pytest(
-        "interop", 3, "tests/interop/" + os.environ.get("ONLY", ""), "-m", "not upgrade", *COMPILING
+        "interop", 3, "tests/interop/" + os.environ.get("ONLY", ""), *COMPILING
     ),
-    "interop-main": lambda: pytest("interop", 3, "tests/interop", "-m", "not (upgrade or slow)"),
+    "interop-main": lambda: pytest("interop", 3, "tests/interop", "-m", "not slow"),
     "connect": lambda: pytest("Kafka Connect", 1, "tests/interop/kafka_connect.py", *COMPILING),
     "faults": faults,
     "hostile": lambda: [dict(rust_binaries())["hostile"]],

@@ -360,7 +360,7 @@ impl LocalNode {
                 return;
             }
             let tiered = current.tiered || image.archives().any(|(_, a)| !a.keeps_local);
-            (current.transactions || tiered || image.uses_level_3_features(), tiered)
+            (current.transactions || tiered || image.needs_format_3(), tiered)
         };
         if (transactions, tiered) == (current.transactions, current.tiered) {
             return;

@@ -18,7 +18,7 @@ pub use wellhead_session::stored::definitions::{
 pub use wellhead_session::stored::protocol::{ObjectId, PREFIX, to_json};
 
 use crate::edit::EditState;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::props::nearest;
@@ -51,6 +51,7 @@ pub struct Object {
     #[serde(default)]
     pub created_topics: BTreeSet<String>,
     pub relation: Option<Relation>,
+    #[serde(serialize_with = "serialize_job")]
     pub job: Option<Job>,
     pub desired: DesiredState,
     #[serde(default)]
@@ -103,6 +104,7 @@ pub struct Relation {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Job {
+    #[serde(alias = "adopted_work")]
     pub work: Work,
 
     pub reads: BTreeSet<String>,
@@ -117,7 +119,6 @@ pub struct Job {
     /// The version of the SQL rules that made the plan, unless it is the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rule_version: Option<u32>,
-    /// A node of release 0.4 runs the plan as it is, but omits this field if it changes the object.
     #[serde(default, skip_serializing_if = "OptimizerVersion::is_default")]
     pub optimizer_version: OptimizerVersion,
     /// The value columns that each source table stores. A query of release 0.4 stores all.
@@ -125,6 +126,30 @@ pub struct Job {
     pub table_columns: TableColumns,
     #[serde(default)]
     pub instances: Instances,
+    /// The option `application`. A replacement keeps it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub adoption: Option<Adoption>,
+}
+
+/// The application of `wellhead sql` that a query continues. See `server::adoption`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Adoption {
+    pub application: String,
+    /// A refill gives the query a new id, and with it an application of its own.
+    pub by: ObjectId,
+}
+
+/// Release 0.5 would ignore an adoption, and start the query without its offsets. So the work of
+/// such a job gets another key, which makes the record unreadable there.
+#[expect(clippy::ref_option, reason = "serde passes the field")]
+fn serialize_job<S: Serializer>(job: &Option<Job>, to: S) -> Result<S::Ok, S::Error> {
+    if job.as_ref().is_none_or(|job| job.adoption.is_none()) {
+        return job.serialize(to);
+    }
+    let mut value = serde_json::to_value(job).map_err(serde::ser::Error::custom)?;
+    let work = value.as_object_mut().and_then(|fields| fields.remove("work"));
+    value["adopted_work"] = work.unwrap_or_default();
+    value.serialize(to)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -255,6 +280,19 @@ impl Object {
     }
     pub fn instances(&self) -> Instances {
         self.job.as_ref().map_or_default(|job| job.instances)
+    }
+    /// The application of `wellhead sql` in which it runs.
+    pub fn adopted(&self) -> Option<&str> {
+        let adoption = self.job.as_ref()?.adoption.as_ref()?;
+        (adoption.by == self.id).then_some(&adoption.application)
+    }
+    /// Its group, and its `application.id`.
+    pub fn application(&self) -> String {
+        self.adopted().map_or_else(|| self.id.application(), str::to_owned)
+    }
+    /// The prefix of its internal topics. An adopted id may be the prefix of another one.
+    pub fn topic_prefix(&self) -> String {
+        self.adopted().map_or_else(|| self.id.application(), |id| format!("{id}-"))
     }
     /// The `transactional.id` and `group.instance.id` of an instance.
     pub fn instance_id(&self, instance: u16) -> String {

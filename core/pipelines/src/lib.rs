@@ -12,7 +12,7 @@
 //! |---|---|---|
 //! | `catalog` | the stored objects and their records | none |
 //! | `edit` | what a replacement does to a query and its dependents | none |
-//! | `compat` | the plans and records of earlier releases | none |
+//! | `compat` | the records of earlier releases | none |
 //! | `scheduler` | placing queries on nodes | none |
 //! | `coordinator` | the catalog leader's state machine | none |
 //! | `supervisor` | one query's state machine on its node | none |

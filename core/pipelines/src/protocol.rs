@@ -19,12 +19,12 @@ pub enum NodeRequest {
     Commit {
         base: Version,
         object: Box<Object>,
-        /// What an edit changes with it. Empty until the upgrade from release 0.3 is finalized.
+        /// What an edit changes with it.
         #[serde(default)]
         dependents: Vec<Object>,
     },
     CatchUp(ObjectId),
-    /// Like `CatchUp`, but does not wait for final windows. Release 0.4 refuses it.
+    /// Like `CatchUp`, but does not wait for final windows.
     AwaitInput {
         id: ObjectId,
         timeout_ms: u64,

@@ -155,6 +155,7 @@ impl World {
             relation,
             recovery: crate::catalog::Recovery::default(),
             job: Some(Job {
+                adoption: None,
                 work: Work::Query { plan },
                 reads,
                 writes,

@@ -248,8 +248,6 @@ pub struct Environment {
     /// The prefix of the sink's own topics and transactional ids.
     pub prefix: String,
     pub memory_bytes: usize,
-    /// Whether a node of release 0.3 may take over the sink.
-    pub has_older_nodes: bool,
     /// Identifies the last edit that has emptied the topic and written it again.
     pub source_version: Option<u64>,
 }

@@ -1,22 +1,24 @@
--- Queries of release 4 whose state is in the operators fixtures. Do not edit them.
-CREATE TABLE rates (currency string KEY, rate int, note string, at timestamp)
+-- The queries whose state is in the operators fixtures. Those up to v5 have the classic dialect.
+CREATE TABLE rates (currency text PRIMARY KEY, rate bigint, note text, at timestamp)
   WITH (timestamp = 'at', partitions = 1);
-CREATE STREAM payments (currency string KEY, id int, at timestamp)
+CREATE STREAM payments (currency text KEY, id bigint, at timestamp)
   WITH (timestamp = 'at', partitions = 1);
 CREATE STREAM converted WITH (memory = '8 MiB') AS
   SELECT p.id, r.rate, length(r.note) AS size
-  FROM payments p JOIN rates r GRACE '1 day' ON p.currency = r.currency;
+  FROM payments p JOIN rates FOR SYSTEM_TIME AS OF p.at AS r GRACE '1 day'
+    ON p.currency = r.currency;
 
-CREATE STREAM visits (visitor int, page string, at timestamp)
+CREATE STREAM visits (visitor bigint, page text, at timestamp)
   WITH (timestamp = 'at', partitions = 1);
-CREATE TABLE daily WITH (memory = '8 MiB') AS
+CREATE MATERIALIZED VIEW daily WITH (memory = '8 MiB') AS
   SELECT visitor, count(*) AS n, max(page) AS page
   FROM visits GROUP BY visitor, TUMBLE('1 day') EMIT FINAL;
 
-CREATE TABLE quotes (id int KEY, item string, price int, seq int) WITH (partitions = 1);
-CREATE STREAM trades (id int, item string, seq int) WITH (partitions = 1);
-CREATE TABLE priced AS SELECT t.id, q.price
+CREATE TABLE quotes (id bigint PRIMARY KEY, item text, price bigint, seq bigint)
+  WITH (partitions = 1);
+CREATE STREAM trades (id bigint, item text, seq bigint) WITH (partitions = 1);
+CREATE MATERIALIZED VIEW priced AS SELECT t.id, q.price
   FROM trades t ASOF LEFT JOIN quotes q ON t.item = q.item AND t.seq >= q.seq;
 
-CREATE STREAM alerts (n int) WITH (partitions = 2);
+CREATE STREAM alerts (n bigint) WITH (partitions = 2);
 CREATE SINK pager FROM alerts WITH (connection = 'pager', from = 'earliest');

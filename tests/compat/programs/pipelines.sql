@@ -1,7 +1,7 @@
--- Queries of release 4 whose state is in the pipelines fixtures. Do not edit them.
-CREATE STREAM orders (id int KEY, item string, n int, at timestamp)
+-- The queries whose state is in the pipelines fixtures. Those up to v5 have the classic dialect.
+CREATE STREAM orders (id bigint KEY, item text, n bigint, at timestamp)
   WITH (timestamp = 'at', partitions = 3);
-CREATE TABLE prices (item string KEY, price int, since timestamp)
+CREATE TABLE prices (item text PRIMARY KEY, price bigint, since timestamp)
   WITH (timestamp = 'since', partitions = 3, history = '36500 days');
 CREATE MATERIALIZED VIEW sold WITH (instances = 2) AS
   SELECT item, sum(n) AS n FROM orders GROUP BY item;
@@ -9,7 +9,7 @@ CREATE MATERIALIZED VIEW revenue AS
   SELECT sum(n * price) AS total FROM sold JOIN prices USING (item);
 CREATE MATERIALIZED VIEW above AS SELECT item, n FROM sold WHERE n > (SELECT avg(n) FROM sold);
 CREATE STREAM large AS SELECT id, item, at FROM orders WHERE n > 2;
-CREATE TABLE minutes AS
+CREATE MATERIALIZED VIEW minutes AS
   SELECT item, count(*) AS n FROM large GROUP BY item, TUMBLE('1 minute') EMIT FINAL;
-CREATE STREAM notes (text string) WITH (partitions = 1);
+CREATE STREAM notes ("text" text) WITH (partitions = 1);
 CREATE STREAM short_notes AS SELECT * FROM notes;

@@ -23,8 +23,8 @@ const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
 const SHARE_FROM: i16 = 6;
-const NOT_ENABLED: &str = "Transactions are disabled until the cluster's upgrade is complete. \
-                           Upgrade all nodes, then run `wellhead cluster finalize`.";
+const NOT_ENABLED: &str = "Transactions are disabled, because one of Apache Kafka's brokers does \
+                           not support transaction.version 1. Upgrade or remove it.";
 
 pub fn handle(
     node: &Arc<Node>,

@@ -5,7 +5,7 @@
 
 use super::envelope::{self, ForwardResult};
 use super::request::{Handler, RequestBody, RequestContext};
-use super::{compat, throttling};
+use super::{group_config_forwarding, throttling};
 use crate::cluster::Cluster;
 use crate::inter_broker::links::{Lane, NodeAddress};
 use crate::node::Node;
@@ -38,7 +38,7 @@ pub(super) fn to_controller(
     ServiceReply::Exclusive(Box::pin(async move {
         let (frame, start) = body.frozen();
         let body = RequestBody::of(frame.clone(), start);
-        if let Some(refusal) = compat::refuse_forwarding(&node, &context, body) {
+        if let Some(refusal) = group_config_forwarding::refuse_forwarding(&node, &context, body) {
             return refusal;
         }
 

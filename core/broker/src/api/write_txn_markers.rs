@@ -41,7 +41,6 @@ fn admit_client(node: &Node, context: &RequestContext) -> Result<(), Code> {
     if !authorizer.permits(Operation::ClusterAction, Kind::Cluster, CLUSTER) {
         authorizer.cluster(Operation::Alter)?;
     }
-    // A follower of an older release cannot replicate a marker.
     if node.metadata.image().transactions_enabled() {
         Ok(())
     } else {

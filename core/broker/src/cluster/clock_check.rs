@@ -1,7 +1,7 @@
 //! Samples the voters' wall clocks for [`crate::clock`], and reports while expiry is suspended.
 //!
 //! A node asks at every tenth heartbeat. With fewer than three voters it asks all unfenced brokers.
-//! The request is a ping without a body. Release 0.3 responds without a time, and so abstains.
+//! The request is a ping without a body.
 
 use super::{Cluster, heartbeat};
 use crate::inter_broker::links::{Lane, NodeAddress, RpcKind};
@@ -11,12 +11,11 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use wellhead_state::image::Broker;
 
 /// While expiry is suspended, the clocks are sampled at every heartbeat instead.
 const HEARTBEATS_PER_SAMPLE: u64 = 10;
 const TIMEOUT_MS: i64 = 1_000;
-/// The level of `wellhead.version` whose nodes accept pings.
-const PING_LEVEL: i16 = 3;
 /// A majority may be missing for a moment, as during a restart.
 const WARN_AFTER_MS: i64 = 5_000;
 const WARN_INTERVAL_MS: i64 = 300_000;
@@ -24,7 +23,6 @@ const WARN_INTERVAL_MS: i64 = 300_000;
 enum Sample {
     /// The node's wall clock minus the local monotonic clock.
     OffsetMs(i64),
-    Abstention,
     Missing,
 }
 
@@ -61,11 +59,10 @@ async fn sample_voters(cluster: &Arc<Cluster>, local: &Arc<LocalNode>) {
         match sample {
             Sample::OffsetMs(offset_ms) => offsets_ms.push(offset_ms),
             Sample::Missing => missing += 1,
-            Sample::Abstention => {}
         }
     }
     if offsets_ms.len() + missing == 0 {
-        // No voter is upgraded yet.
+        // No voter is known yet.
         offsets_ms.push(own_ms);
     }
     let voters = offsets_ms.len() + missing;
@@ -84,8 +81,7 @@ fn voters(cluster: &Cluster, local: &LocalNode) -> Vec<NodeAddress> {
             voters.entry(broker.id).or_insert_with(|| NodeAddress::of_broker(broker));
         }
     }
-    voters
-        .retain(|id, _| image.node(*id).is_none_or(|b| b.supports("wellhead.version", PING_LEVEL)));
+    voters.retain(|id, _| image.node(*id).is_none_or(Broker::is_wellhead));
     voters.into_values().collect()
 }
 
@@ -100,7 +96,6 @@ async fn sample(cluster: Arc<Cluster>, local: Arc<LocalNode>, voter: NodeAddress
         .await;
     let now_ms = local.clock.mono_ms();
     match response.as_ref().map(|body| body.first_chunk()) {
-        Ok(None) => Sample::Abstention,
         // A paused process reads its responses late.
         Ok(Some(wall_ms)) if now_ms - sent_ms <= TIMEOUT_MS => {
             Sample::OffsetMs(i64::from_be_bytes(*wall_ms).saturating_sub(now_ms))

@@ -1,6 +1,6 @@
 //! Broker registration, heartbeats and controlled shutdown (Kafka's `BrokerLifecycleManager`).
 
-use super::{Cluster, dir_assignments, disk_full, join, roles};
+use super::{Cluster, dir_assignments, disk_full, join, older_nodes, roles};
 use crate::config::{Config, registration_levels};
 use crate::local::LocalNode;
 use crate::network::listeners::AdvertisedEndpoint;
@@ -56,6 +56,7 @@ pub(super) async fn run(cluster: Weak<Cluster>) {
                         .in_place(|| local.dirs.back_up_identity(&**local.metadata.disk()));
                     advise_seeds(&local, &cluster);
                 }
+                older_nodes::check(&local, &cluster, was_fenced).await?;
                 send_heartbeat(&cluster, false).await
             };
 

@@ -14,8 +14,6 @@ use wellhead_state::image::{Decision, MetadataImage, Record};
 
 /// `wellhead cluster recover` drops the keys under `node/`.
 const KEY: &str = "node/voters";
-/// Earlier controllers would undo the change.
-const FEATURE_LEVEL: i16 = 3;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct VoterRequest {
@@ -118,11 +116,6 @@ pub(crate) async fn change(
 
 impl VoterRequest {
     fn decide(self, image: &MetadataImage, status: &QuorumStatus) -> Result<BTreeSet<i32>> {
-        if image.feature_level() < FEATURE_LEVEL {
-            let message = "Choosing voters needs wellhead.version 3: upgrade all nodes, then run \
-                           `wellhead cluster finalize`.";
-            return Err(Error::new(Code::UNSUPPORTED_VERSION, message));
-        }
         let up = image.nodes().filter(|b| b.active() && !image.decommissioning(b.id));
         let active = up.map(|b| b.id).collect_btree();
         // A choice that cannot be reached may be replaced.

@@ -22,6 +22,7 @@ pub(crate) mod leadership;
 mod liveness;
 pub(crate) mod manual_voters;
 mod membership;
+mod older_nodes;
 mod publisher;
 mod replica_repair;
 mod roles;

@@ -78,16 +78,6 @@ impl Host {
         names.filter(|name| name.starts_with(prefix)).cloned().collect()
     }
 
-    /// Whether the cluster's feature level allows plans that release 0.3 cannot run.
-    pub fn standard_sql_enabled(&self) -> Result<bool> {
-        Ok(self.node()?.metadata.image().standard_sql_enabled())
-    }
-
-    /// Whether the catalog may get a statement or a plan that release 0.4 cannot read.
-    pub fn postgres_dialect_enabled(&self) -> Result<bool> {
-        Ok(self.node()?.metadata.image().postgres_dialect_enabled())
-    }
-
     /// The nodes that are neither fenced nor shutting down.
     pub fn live_nodes(&self) -> Vec<i32> {
         let Ok(node) = self.node() else { return Vec::new() };

@@ -130,6 +130,8 @@ impl Authorizer {
 }
 
 const STORED_QUERY_PREFIX: &str = "wellhead-query-";
+/// Of the applications that stored queries can adopt.
+const ADOPTED_PREFIX: &str = "wellhead-sql-";
 const COMMIT_TOPIC_SUFFIX: &str = "-streams-commits";
 
 /// Authorizes the operations of one request.
@@ -245,8 +247,10 @@ impl AclSubject {
         }
         // A stored query compares the commit records of its upstream queries, which hold no rows,
         // with the end offsets of their sources. Its owner sees neither.
-        let is_commit_topic =
-            || name.starts_with(STORED_QUERY_PREFIX) && name.ends_with(COMMIT_TOPIC_SUFFIX);
+        let is_commit_topic = || {
+            (name.starts_with(STORED_QUERY_PREFIX) || name.starts_with(ADOPTED_PREFIX))
+                && name.ends_with(COMMIT_TOPIC_SUFFIX)
+        };
         if self.owned_prefix.as_ref().is_some_and(|prefix| prefix.starts_with(STORED_QUERY_PREFIX))
             && kind == Kind::Topic
             && (operation == Operation::Describe

@@ -99,7 +99,7 @@ impl Tier {
                         uninitialized.push((topic.clone(), a));
                     }
                     None if wants_archive(&self.local, has_connection, &image, topic) => {
-                        image.check_tier_supported()?;
+                        image.check_no_kafka_broker("Tiered topics")?;
                         if !has_connection {
                             let reason = format!(
                                 "{} has remote.storage.enable=true, but {CONNECTION} is not set",
@@ -254,7 +254,7 @@ fn changes(
     if !has_connection && records.is_empty() {
         return release_system_archives(image, local.clock.wall_ms());
     }
-    if !has_connection || image.check_tier_supported().is_err() {
+    if !has_connection || image.check_no_kafka_broker("Tiered topics").is_err() {
         return records;
     }
     if image.is_standalone() && image.controller_state(HOME) != Some(local.embedded_name()) {

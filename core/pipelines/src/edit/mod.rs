@@ -20,7 +20,7 @@ use crate::catalog::ObjectId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What edits have left in a catalog object. Release 0.3 ignores it.
+/// What edits have left in a catalog object.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct EditState {

@@ -8,9 +8,8 @@
 //! following definitions succeeds.
 //!
 //! Each object lists those that it waits for. A writer waits until its changed readers are fenced,
-//! and a reader until its writer runs or, in a refill, has caught up. Below `wellhead.version` 4,
-//! nodes may ignore these lists, so an edit changes only its own object and does not backfill. Nor
-//! does a statement that is only repeated, even if its plan has changed.
+//! and a reader until its writer runs or, in a refill, has caught up. A statement that is only
+//! repeated does not backfill, even if its plan has changed.
 
 use super::EditState;
 use super::impact::{Action, Impact};

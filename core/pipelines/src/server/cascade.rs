@@ -131,10 +131,6 @@ impl Cascade<'_> {
         };
         // Its error may quote its statement, and its new plan would run with its owner's ACLs.
         let new = self.before.check_may_manage(old).and(new)?;
-        if !session.node.host.standard_sql_enabled()? {
-            let why = "replacing dependents needs `wellhead cluster finalize`";
-            return Err(Error::new(Code::UNSUPPORTED_VERSION, why));
-        }
         new.job.iter().try_for_each(|job| check_job(&session, &new, job))?;
         Ok(new)
     }

@@ -85,7 +85,8 @@ pub fn check_job(session: &Session<'_>, object: &Object, job: &Job) -> Result<()
             return Err(Error::new(Code::UNKNOWN_TOPIC_OR_PART, why));
         }
     }
-    super::scale_out::check(session.node, &client, object)?;
+    super::adoption::check_rights(session.node, object)?;
+    super::scale_out::check(&client, object)?;
 
     let upstream = session.catalog.upstream(&job.reads);
     for topic in &job.writes {
@@ -105,10 +106,9 @@ pub fn check_job(session: &Session<'_>, object: &Object, job: &Job) -> Result<()
 
     let old = session.catalog.get(object.id);
     let is_own = |topic: &str| {
-        old.is_some_and(|old| {
-            object.created_topics.contains(topic) && writer_of(topic).is_none()
-                || old.output_topics().any(|own| own == topic)
-        })
+        let is_created = object.created_topics.contains(topic) && writer_of(topic).is_none();
+        is_created && (old.is_some() || object.adopted().is_some())
+            || old.is_some_and(|old| old.output_topics().any(|own| own == topic))
     };
     for topic in object.output_topics().filter(|t| object.kind() != "query" && !is_own(t)) {
         let has_records = match client.topic(topic)? {

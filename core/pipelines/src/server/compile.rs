@@ -4,13 +4,14 @@
 mod insert;
 mod pipeline;
 
+use super::adoption::{self, Candidate};
 use super::instance::load_plan;
 use super::session::Session;
 use super::{dead_letters, scale_out, shadowing};
 use crate::catalog::{
-    DesiredState, Instances, Job, Object, ObjectId, Relation, Work, to_stored, uses_registry,
+    Adoption, DesiredState, Instances, Job, Object, ObjectId, Relation, Work, to_stored,
+    uses_registry,
 };
-use crate::compat;
 use crate::protocol::{Execute, random_id};
 use std::collections::BTreeSet;
 use wellhead_base::error::Cause;
@@ -29,7 +30,7 @@ const MEMORY_BYTES_MIN: u64 = 8_000_000;
 const DISK_BYTES_MIN: u64 = 1_000_000;
 const NAME_BYTES_MAX: usize = 249;
 const QUERY_OPTIONS: &[&str] =
-    &["memory", "disk", "dead_letter_topic", "backfill", "max_ahead", "instances"];
+    &["memory", "disk", "dead_letter_topic", "backfill", "max_ahead", "instances", "application"];
 
 pub enum Compiled {
     /// With the partition count for a declared topic that does not exist.
@@ -57,20 +58,15 @@ pub fn compile(
     if let Statement::DryRun(inner) = statement {
         (statement, text) = (inner, text.get("EXPLAIN".len()..).unwrap_or_default().trim_start());
     }
-    if is_postgres(text) && !session.node.host.postgres_dialect_enabled()? {
-        return Err(Error::new(
-            Code::UNSUPPORTED_VERSION,
-            "the dialect postgres needs wellhead.version 5: upgrade all nodes and run `wellhead \
-             cluster finalize`, or SET dialect = classic",
-        ));
-    }
     let compiler = Compiler {
         session,
         request,
         text,
         dependent,
         catalog,
-        warning: None,
+        keeps_plan: false,
+        candidate: None,
+        first_optimizer_version: OptimizerVersion::NEWEST,
         pitfalls: Vec::new(),
     };
     match statement {
@@ -89,8 +85,12 @@ struct Compiler<'a> {
     text: &'a str,
     dependent: Option<Dependent<'a>>,
     catalog: sql::Catalog,
-    /// Set if the plan was changed for an earlier release.
-    warning: Option<String>,
+    /// The stored plan replaces the one that the statement has now.
+    keeps_plan: bool,
+    /// What a new query adopts.
+    candidate: Option<Candidate<'a>>,
+    /// That of a new query.
+    first_optimizer_version: OptimizerVersion,
     /// The planner's warnings about the statement.
     pitfalls: Vec<String>,
 }
@@ -119,6 +119,7 @@ impl Compiler<'_> {
         let disk_bytes = self.disk_bytes(&object, job_option("disk"))?;
         let max_ahead_ms = parse_max_ahead(job_option("max_ahead"))?;
         let instances = self.instances(&object, job_option("instances"))?;
+        let adoption = self.adoption(&object, job_option("application"))?;
 
         let statement = self.session.with_captured_columns(&statement, is_postgres(self.text))?;
         self.catalog = self.resolve(&statement, self.repeated(&object).map(|(_, job)| job))?;
@@ -127,24 +128,26 @@ impl Compiler<'_> {
         let mut plan = self.plan(&statement, &mut object)?;
         if has_query {
             dead_letters.map_or(Ok(()), |topic| dead_letters::attach_topic(&mut plan, &topic))?;
-            self.fit_to_release(&mut plan, &object)?;
+            self.keep_early_plan(&mut plan, &object);
             object.job = Some(Job {
                 disk_bytes,
                 max_ahead_ms,
                 instances,
+                adoption,
                 ..self.query(&object, &plan, memory)?
             });
         }
-        let entry = self.catalog.find(&object.name)?.0;
         object.relation = Some(self.relation_of(&object.name)?);
+        if self.candidate.is_some() {
+            self.check_adoption(&object, &plan)?;
+            object.created_topics.extend(object.topic().map(str::to_owned));
+        }
+        let entry = self.catalog.find(&object.name)?.0;
         shadowing::check_declaration(self.session, &object)?;
         shadowing::check_new(self.session, &object)?;
         match self.repeated(&object) {
             // The plan is the stored one, so its result has the stored columns.
-            Some((old, job))
-                if self.warning.is_some()
-                    && object.job.as_ref().is_some_and(|j| j.work == job.work) =>
-            {
+            Some((old, job)) if self.keeps_plan => {
                 object.relation.clone_from(&old.relation);
                 object.job = object.job.map(|new| Job { rule_version: job.rule_version, ..new });
             }
@@ -163,7 +166,7 @@ impl Compiler<'_> {
     /// A line for each.
     fn warnings(&self) -> Option<String> {
         let pitfalls = self.pitfalls.iter().map(|text| format!("Warning: {text}"));
-        self.warning.iter().cloned().chain(pitfalls).reduce(|a, b| format!("{a}\n{b}"))
+        pitfalls.reduce(|a, b| format!("{a}\n{b}"))
     }
 
     fn sink(mut self, statement: &CreateSink) -> Result<Compiled> {
@@ -197,9 +200,10 @@ impl Compiler<'_> {
             optimizer_version: OptimizerVersion::default(),
             table_columns: TableColumns::new(),
             instances: Instances::default(),
+            adoption: None,
         });
         self.check_replacement(&object, None)?;
-        Ok(Compiled::New { object: Box::new(object), partitions: None, warning: self.warning })
+        Ok(Compiled::New { object: Box::new(object), partitions: None, warning: None })
     }
 
     /// An empty object for this name. None if IF NOT EXISTS applies. A replacement keeps the id,
@@ -286,7 +290,7 @@ impl Compiler<'_> {
         match job.map(|job| &job.work) {
             Some(Work::Query { plan }) => {
                 let plan = load_plan(node, caller, plan).unwrap_or_default();
-                compat::sources(&plan).into_iter().cloned().collect()
+                sources(&plan).into_iter().cloned().collect()
             }
             Some(Work::Sink { source, .. }) => {
                 node.resolve::<Source>(caller, source).into_iter().collect()
@@ -301,10 +305,20 @@ impl Compiler<'_> {
         if self.repeated(object).is_none_or(|(_, job)| job.rule_version.is_some()) {
             self.catalog.plan_once();
         }
-        if self.session.node.host.postgres_dialect_enabled()? {
-            self.catalog.allow_clock_filters();
-        }
+        self.catalog.allow_clock_filters();
         self.catalog.set_query_options(QUERY_OPTIONS);
+        // The application may be from a release without the newest optimizations.
+        if let Some(candidate) = &self.candidate {
+            let continues = |version| {
+                let plan = execute_optimized(&mut self.catalog.clone(), statement, version)?.plan;
+                candidate.continues_in(&plan.check()?)
+            };
+            if continues(OptimizerVersion::NEWEST) == Ok(false)
+                && continues(OptimizerVersion::default()) == Ok(true)
+            {
+                self.first_optimizer_version = OptimizerVersion::default();
+            }
+        }
         let version = self.optimizer_version(object);
         let executed = execute_optimized(&mut self.catalog, statement, version);
         let executed = executed.map_err(|e| self.planning_error(e))?;
@@ -333,7 +347,7 @@ impl Compiler<'_> {
     /// A replacement inherits the query's state, and so its version.
     fn optimizer_version(&self, object: &Object) -> OptimizerVersion {
         let old = self.session.catalog.get(object.id).and_then(|old| old.job.as_ref());
-        old.map_or(OptimizerVersion::NEWEST, |job| job.optimizer_version)
+        old.map_or(self.first_optimizer_version, |job| job.optimizer_version)
     }
 
     /// The stored query whose statement this object repeats.
@@ -343,20 +357,21 @@ impl Compiler<'_> {
         is_same_definition(&old.statement, &new.statement).then_some((&**old, job))
     }
 
-    /// Changes a plan that release 0.3 may have to run.
-    fn fit_to_release(&mut self, plan: &mut Plan, object: &Object) -> Result<()> {
+    /// A repeated statement keeps a plan of release 0.3 while its input is the same. Today's rules
+    /// could give it other stores and keys, and its input may have expired.
+    fn keep_early_plan(&mut self, plan: &mut Plan, object: &Object) {
         let (node, caller) = (self.session.node, self.session.caller);
         // A stored plan that cannot be loaded is replaced.
-        if let Some((_, Job { work: Work::Query { plan: stored }, .. })) = self.repeated(object)
-            && let Ok(stored) = load_plan(node, caller, stored)
+        if let Some((_, job @ Job { work: Work::Query { plan: text }, .. })) = self.repeated(object)
+            && job.rule_version.is_none()
+            && self.dependent.is_none_or(|dependent| !dependent.has_edited_input)
+            && *text != self.stored(plan)
+            && let Ok(stored) = load_plan(node, caller, text)
+            && !stored.has_extensions()
+            && sources(plan) == sources(&stored)
         {
-            let is_current = self.dependent.is_none_or(|dependent| !dependent.has_edited_input);
-            self.warning = compat::keep_released(plan, stored, is_current);
+            (*plan, self.keeps_plan) = (stored, true);
         }
-        if self.warning.is_none() && !node.host.standard_sql_enabled()? {
-            self.warning = compat::downgrade(plan)?;
-        }
-        Ok(())
     }
 
     fn query(&self, object: &Object, plan: &Plan, memory: Option<String>) -> Result<Job> {
@@ -372,7 +387,10 @@ impl Compiler<'_> {
             }
         }
 
-        let table_columns = choose_table_columns(&checked, old.map(|job| &job.table_columns));
+        // An adopted application has stored all columns.
+        let adopted = self.candidate.as_ref().map(|_| TableColumns::new());
+        let stored_columns = old.map(|job| &job.table_columns).or(adopted.as_ref());
+        let table_columns = choose_table_columns(&checked, stored_columns);
         let memory_bytes = self.memory_bytes(object, memory)?;
         let rule_version = Some(self.catalog.rule_version()).filter(|version| *version > 1);
         Ok(Job {
@@ -386,7 +404,23 @@ impl Compiler<'_> {
             optimizer_version: self.optimizer_version(object),
             table_columns,
             instances: Instances::default(),
+            adoption: None,
         })
+    }
+
+    fn adoption(&mut self, object: &Object, option: Option<String>) -> Result<Option<Adoption>> {
+        let adoption = adoption::parse(self.session, object, option)?;
+        if let Some(new) = adoption.as_ref().filter(|_| self.stored_job(object).is_none()) {
+            self.candidate = Some(Candidate::open(self.session, object, &new.application)?);
+        }
+        Ok(adoption)
+    }
+
+    fn check_adoption(&mut self, object: &Object, plan: &Plan) -> Result<()> {
+        if let Some((candidate, output)) = self.candidate.as_ref().zip(object.output_topic()) {
+            self.pitfalls.extend(candidate.check(&plan.check()?, output)?);
+        }
+        Ok(())
     }
 
     fn instances(&self, object: &Object, option: Option<String>) -> Result<Instances> {
@@ -462,6 +496,11 @@ impl Compiler<'_> {
     fn stored(&self, value: &impl JsonText) -> String {
         to_stored(value, self.catalog.registry.as_deref())
     }
+}
+
+fn sources(plan: &Plan) -> Vec<&Source> {
+    let operators = plan.nodes.iter().map(|node| &node.op);
+    operators.filter_map(|op| if let NodeOp::Source(s) = op { Some(s) } else { None }).collect()
 }
 
 /// Whether release 0.4 stored the same result. A repeated statement must not count as its edit.

@@ -6,7 +6,7 @@ use crate::catalog::{DesiredState, Object, to_json};
 use crate::protocol::Status;
 use std::collections::BTreeMap;
 use wellhead_base::ids::topic_name_valid;
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Error, Result};
 use wellhead_broker::extension::{Identity, Kind, Operation};
 use wellhead_client::admin::{ConfigResource, ResourceType};
 use wellhead_sql::syntax::RecoveryAction;
@@ -23,7 +23,7 @@ const EARLIER_LOSSES: &str = "an earlier run or a rebuild has had failed values 
                               which the node's log names. Once their cause is gone, replace the \
                               query WITH (backfill = true)";
 
-/// Stores the topic as a sink for each source's unreadable records, which release 0.3 can run.
+/// Stores the topic as a sink for each source's unreadable records.
 pub fn attach_topic(plan: &mut Plan, topic: &str) -> Result<()> {
     if plan.nodes.iter().any(|n| matches!(&n.op, NodeOp::Sink(sink) if sink.topic == topic)) {
         return Err(Error::invalid_arg("dead_letter_topic must differ from the query's own topic"));
@@ -94,14 +94,11 @@ pub fn apply(
     action: RecoveryAction,
     request_id: u64,
 ) -> Result<String> {
-    let (node, application, is_sink) = (session.node, object.id.application(), object.is_sink());
+    let (prefix, is_sink) = (object.topic_prefix(), object.is_sink());
     let error = session.status(object).error.unwrap_or_default();
     let Object { name, job, recovery, desired, .. } = object;
     if job.is_none() {
         return Err(Error::invalid_arg(format!("{name} has no query: see SHOW QUERIES")));
-    } else if !node.host.standard_sql_enabled()? {
-        let text = "SKIP and REPLAY need wellhead.version 4: finish the upgrade of all nodes first";
-        return Err(Error::new(Code::UNSUPPORTED_VERSION, text));
     }
 
     let when = if *desired == DesiredState::Running { "" } else { " after RESUME" };
@@ -118,7 +115,7 @@ pub fn apply(
         )));
     }
     if let Some((topic, _)) = position.split_once('@').and_then(|(at, _)| at.rsplit_once('-'))
-        && !topic.starts_with(&application)
+        && !topic.starts_with(&prefix)
         && job.iter().all(|job| !job.reads.contains(topic))
     {
         return Err(Error::invalid_arg(format!(

@@ -18,7 +18,7 @@ pub fn of_topic(session: &Session<'_>, topic: &str) -> Result<Derived> {
         let (object, job) = unvisited.swap_remove(at);
         sinks.extend(object.is_sink().then(|| object.name.clone()));
         reached.extend(job.writes.iter().cloned());
-        let internal = session.node.host.topics_with_prefix(&object.id.application());
+        let internal = session.node.host.topics_with_prefix(&object.topic_prefix());
         let with_rows = internal.iter().filter(|name| !name.ends_with(COMMITS_SUFFIX));
         reached.extend(with_rows.map(ToString::to_string));
     }

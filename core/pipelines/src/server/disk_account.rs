@@ -38,7 +38,7 @@ impl DiskAccount {
     pub fn new(host: Host, object: &Object) -> DiskAccount {
         let outputs = object.job.iter().flat_map(|job| job.writes.clone()).collect();
         let (internal_prefix, (log, spill, snapshots)) =
-            (object.id.application(), Default::default());
+            (object.topic_prefix(), Default::default());
         DiskAccount { host, internal_prefix, outputs, log, spill, snapshots }
     }
 

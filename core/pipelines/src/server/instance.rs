@@ -11,11 +11,11 @@
 //! A rebalance waits for each member's commit, so a rejected commit means that the instance was
 //! replaced.
 
-use super::dead_letters;
 use super::node::{Node, REQUEST_TIMEOUT, SCHEMAS_TOPIC, check_free_space, check_outcomes};
 use super::overcommit::Registration;
 use super::resources::QueryResources;
 use super::volume::Volume;
+use super::{adoption, dead_letters};
 use crate::catalog::{DesiredState, Object, Work, sql_catalog, to_stored, uses_registry};
 use crate::protocol::QueryState;
 use std::sync::Arc;
@@ -90,9 +90,7 @@ impl Instance {
                 let mut plan = load_plan(node, owner, plan)?;
                 config.client.extend(dead_letters::properties(node, object, &mut plan)?);
 
-                let is_mixed = node.host.standard_sql_enabled() != Ok(true);
                 let shared = &resources.supervision;
-                shared.has_earlier_nodes.store(is_mixed, Relaxed);
                 shared.counts_shared_letters.store(instance == 0, Relaxed);
                 shared.has_settled.store(false, Relaxed);
                 shared.is_behind.store(true, Relaxed);
@@ -244,7 +242,7 @@ pub fn check_rights(node: &Node, object: &Object) -> Result<()> {
     for (operation, topics) in [(Operation::Read, &job.reads), (Operation::Write, &job.writes)] {
         topics.iter().try_for_each(|t| node.host.authorize(owner, operation, Kind::Topic, t))?;
     }
-    Ok(())
+    adoption::check_rights(node, object)
 }
 
 /// A consumer just waits for a deleted topic, so the query would seem to be healthy.
@@ -297,7 +295,7 @@ fn config(
     let disk_bytes = object.job.as_ref().and_then(|job| job.disk_bytes).unwrap_or(half_volume);
 
     let own = [
-        ("application.id", object.id.application()),
+        ("application.id", object.application()),
         ("group.instance.id", id.clone()),
         ("transactional.id", id),
         ("processing.guarantee", "exactly_once_v2".to_owned()),
@@ -323,11 +321,10 @@ fn config(
     Ok(Config { timestamp_ahead_ms, state_dir: Some(node.directory_of(object.id)), ..config })
 }
 
-/// Lists nothing while a query may run on release 0.3, which publishes no watermarks.
 fn stored_writers(node: Arc<Node>, reader: Identity) -> StoredWriters {
     Arc::new(move || {
-        let (catalog, is_enabled) = (node.cached_catalog(), node.host.standard_sql_enabled());
-        let queries = catalog.jobs().filter(|(o, _)| !o.is_sink() && is_enabled != Ok(false));
+        let catalog = node.cached_catalog();
+        let queries = catalog.jobs().filter(|(o, _)| !o.is_sink());
         let writers = queries.map(|(object, job)| {
             let mut writer = StoredWriter::default();
             // The name appears in the reader's status.
@@ -336,7 +333,7 @@ fn stored_writers(node: Arc<Node>, reader: Identity) -> StoredWriters {
             let is_visible = object.owner.principal() == reader.principal()
                 || job.writes.iter().any(may_describe);
             let name = if is_visible { &object.name } else { "of another user" };
-            (writer.application, writer.name) = (object.id.application(), name.to_owned());
+            (writer.application, writer.name) = (object.application(), name.to_owned());
             (writer.reads, writer.writes) = (job.reads.clone(), job.writes.clone());
             writer.is_paused = object.desired != DesiredState::Running;
             writer
@@ -363,7 +360,7 @@ pub fn fence(node: &Node, object: &Object) -> Result<()> {
 /// the node's rights, because the statement was authorized and the owner may no longer exist.
 pub fn clean_up(node: &Node, object: &Object) -> Result<()> {
     fence(node, object)?;
-    let (client, group) = (node.admin(&Identity::node())?, object.id.application());
+    let (client, group) = (node.admin(&Identity::node())?, object.application());
     super::refill::truncate(node, &client, object)?;
     let admin = &client.admin;
     if has_application(object) {
@@ -382,7 +379,7 @@ pub fn clean_up(node: &Node, object: &Object) -> Result<()> {
             // The deletion must not depend on it.
             let _ = store_declaration(admin, object, &topic.name);
         }
-        if topic.name.starts_with(&group) || is_deleted {
+        if topic.name.starts_with(&object.topic_prefix()) || is_deleted {
             let deleted = admin.delete_topics(&[&topic.name], REQUEST_TIMEOUT)?;
             check_outcomes(deleted, Code::UNKNOWN_TOPIC_OR_PART)?;
         }

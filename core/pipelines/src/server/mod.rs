@@ -20,6 +20,7 @@
 //! | `owners` | OWNER TO, and the objects of deleted users |
 //! | `shadowing` | stored names that are also the names of topics |
 
+mod adoption;
 mod cascade;
 mod checks;
 mod compaction;

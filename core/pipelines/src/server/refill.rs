@@ -77,7 +77,7 @@ fn first_foreign_record(
         described.filter_map(|(_, found)| Some(found.ok()?.producer_id)).collect();
     let applications = Applications::new(&client.access.properties(), REQUEST_TIMEOUT)?;
     for writer in writers {
-        own.extend(applications.producer_ids(&writer.object.id.application())?);
+        own.extend(applications.producer_ids(&writer.object.application())?);
     }
 
     for (start, end) in starts.into_iter().zip(ends) {

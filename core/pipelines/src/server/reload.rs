@@ -111,11 +111,6 @@ fn rebuild_queries(
     queries: &[&Object],
     is_restore: bool,
 ) -> Result<Executed> {
-    if !session.node.host.standard_sql_enabled()? {
-        let why = "rebuilding its stored queries needs `wellhead cluster finalize`";
-        return Err(Error::invalid_arg(why));
-    }
-
     let mut cascade = Cascade {
         before: session,
         after: session.clone(),

@@ -85,9 +85,8 @@ pub fn assess(
 ) -> Result<(Vec<Impact>, Report), Refusal> {
     let Cascade { before: session, after, request, is_edited } = cascade;
     // A script that is only repeated after an upgrade must neither fail nor delete records.
-    let backfills = *is_edited && session.node.host.standard_sql_enabled()?;
     let edit = Edit {
-        version: backfills.then_some(request.request_id),
+        version: is_edited.then_some(request.request_id),
         needs_rows: &|o| feeding.contains(&o.id) || sink::stores_rows(session.node, o),
         breaks_schema: &|o| {
             cascade.sources(&o.name).is_some_and(|(was, is)| {
@@ -198,7 +197,7 @@ fn check_replay(session: &Session<'_>, job: &mut Impact) -> Result<Option<String
     let Some(plan) = job.plan.as_ref().filter(|_| job.replay_reason().is_some()) else {
         return Ok(None);
     };
-    let (object, application) = (&job.object, job.object.id.application());
+    let (object, application) = (&job.object, job.object.application());
     // A stream may have the only copy of a table's earlier rows.
     let repeats_output = job.action == Action::Refill && object.edit.backfill.is_none();
     let (_access, applications) = applications_of(session, object)?;
@@ -247,7 +246,7 @@ pub fn check_lookups(
 ) -> Result<Option<String>, Refusal> {
     let query = &job.object;
     let (name, version) = (&query.name, query.edit.state_version());
-    let reordered = applications.reordered_table(&query.id.application(), plan, &version)?;
+    let reordered = applications.reordered_table(&query.application(), plan, &version)?;
     if let Some(table) = reordered.as_ref().filter(|_| query.edit.backfill.is_none()) {
         let why = format!(
             "its rows may meet other versions of {table} than before, because they came out of \
@@ -261,7 +260,7 @@ pub fn check_lookups(
     let warning = match table {
         Some(table) => Some(format!("meet other versions of {table}")),
         None => applications
-            .replay_caveat(&query.id.application(), plan)?
+            .replay_caveat(&query.application(), plan)?
             .map(|cause| format!("change, because {cause}")),
     };
     Ok(warning.map(|text| format!("Warning: the earlier rows of {name} may {text}")))

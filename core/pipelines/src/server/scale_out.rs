@@ -44,14 +44,10 @@ pub fn parse(option: Option<String>, old: Option<&Object>) -> Result<Instances> 
 }
 
 /// Refuses instances that could change the query's results, or that would have no partition.
-pub fn check(node: &Node, client: &PrincipalAdmin, query: &Object) -> Result<()> {
+pub fn check(client: &PrincipalAdmin, query: &Object) -> Result<()> {
     let (name, wanted) = (&query.name, query.instances().wanted);
     if wanted == 1 {
         return Ok(());
-    } else if !node.host.standard_sql_enabled()? {
-        let why = "the option instances needs wellhead.version 4: upgrade all nodes, then run \
-                   `wellhead cluster finalize`";
-        return Err(Error::new(Code::UNSUPPORTED_VERSION, why));
     }
     let Some(plan) = checked_plan(query) else { return Ok(()) };
     if let Some(why) = timing_dependence(&plan) {
@@ -106,7 +102,7 @@ pub fn retire(node: &Node, query: &Object, instances: &[u16], fences: bool) -> R
     if instances.is_empty() {
         return Ok(());
     }
-    let (client, group) = (node.admin(&Identity::node())?, query.id.application());
+    let (client, group) = (node.admin(&Identity::node())?, query.application());
     let ids: Vec<String> = instances.iter().map(|n| query.instance_id(*n)).collect();
     if fences {
         fence(&client, &ids)?;
@@ -167,7 +163,7 @@ struct Member {
 
 /// The members that have partitions. There are none during a rebalance.
 fn working_members(client: &PrincipalAdmin, query: &Object) -> Result<Vec<Member>> {
-    let group = describe(client, &query.id.application()).map_err(|e| try_again(e.message()))?;
+    let group = describe(client, &query.application()).map_err(|e| try_again(e.message()))?;
     let all = group.filter(|group| group.state == "Stable").into_iter().flat_map(|g| g.members);
     let mut members: Vec<_> = all
         .filter(|member| !member.assignment.is_empty())

@@ -105,7 +105,7 @@ pub fn query_details(session: &Session<'_>) -> Vec<Value> {
     let mut rows = queries(session, |object| !object.is_dropped()).rows;
     for row in &mut rows {
         let object = row["name"].as_str().and_then(|name| session.catalog.named(name));
-        let Some(object @ Object { id, job: Some(job), .. }) = object.map(AsRef::as_ref) else {
+        let Some(object @ Object { job: Some(job), .. }) = object.map(AsRef::as_ref) else {
             continue;
         };
         if object.pipeline.is_some() {
@@ -116,7 +116,7 @@ pub fn query_details(session: &Session<'_>) -> Vec<Value> {
         row["is_behind"] = json!(session.status(object).is_behind);
         row["instances"] = json!(job.instances.wanted);
         match &job.work {
-            Work::Query { .. } => row["group"] = json!(id.application()),
+            Work::Query { .. } => row["group"] = json!(object.application()),
             Work::Sink { destination, .. } => row["destination"] = json!(destination),
         }
     }
@@ -157,7 +157,7 @@ pub fn explain(session: &Session<'_>, object: &Object) -> Result<Executed> {
         lines.extend(status.error.map(|error| format!("Error: {error}")));
         lines.push(format!("Memory: {} bytes", job.memory_bytes));
         if !object.is_sink() {
-            lines.push(format!("Group: {}", object.id.application()));
+            lines.push(format!("Group: {}", object.application()));
             lines.push(format!("Rule version: {}", job.rule_version.unwrap_or(1)));
         }
     }

@@ -24,12 +24,10 @@ use wellhead_streams_sql::execute;
 
 /// Release 0.3 would ignore METADATA columns, but it refuses a sink with this unknown option.
 const METADATA_MARKER: &str = "metadata_columns";
-const RELEASED_OPTIONS: [&str; 7] =
-    ["connection", "path", "table", "key", "commit_interval", "commit_bytes", "strict"];
 /// How long a sink relies on the cleanup policy that it has read.
 const POLICY_CACHE_MS: i64 = 5_000;
 
-/// The field that a sink adds to the JSON of its source. Release 0.3 keeps and ignores it.
+/// The field that a sink adds to the JSON of its source.
 #[derive(Deserialize)]
 struct StoredSource {
     #[serde(default)]
@@ -63,15 +61,6 @@ pub fn compile(
     if !details.metadata_columns.is_empty() {
         options.push((METADATA_MARKER.to_owned(), "true".to_owned()));
     }
-    let is_released = options.iter().all(|(name, _)| RELEASED_OPTIONS.contains(&name.as_str()))
-        && (source.from_latest || !sink.starts_at_end());
-    if !is_released && !node.host.standard_sql_enabled()? {
-        return Err(Error::new(
-            Code::UNSUPPORTED_VERSION,
-            "the sink's target, options or columns need wellhead.version 4: upgrade all nodes, \
-             then run `wellhead cluster finalize`",
-        ));
-    }
     let work = Work::Sink { source: with_details(&plain, &details), options, destination };
     Ok((work, source.topic.clone()))
 }
@@ -97,7 +86,6 @@ pub fn start(node: &Node, object: &Object, client: Vec<(String, String)>) -> Res
         client,
         prefix: object.id.application(),
         memory_bytes: usize::try_from(job.memory_bytes).unwrap_or(usize::MAX),
-        has_older_nodes: !node.host.standard_sql_enabled()?,
     };
     let inspector = NodeInspector {
         client: node.admin(&Identity::node())?,

@@ -26,7 +26,9 @@ pub fn lower(node: &Node, offsets: &mut FirstUnread) -> Result<()> {
     jobs.retain(|(_, job)| job.reads.iter().any(|topic| offsets.contains_key(topic)));
     let topics = node.host.topics_with_prefix("");
     let applications = topics.iter().filter_map(|topic| topic.strip_suffix(COMMITS_SUFFIX));
-    let programs: Vec<_> = applications.filter(|name| !name.starts_with(PREFIX)).collect();
+    let is_adopted = |name: &str| synced.catalog.all().any(|o| o.adopted() == Some(name));
+    let programs: Vec<_> =
+        applications.filter(|name| !name.starts_with(PREFIX) && !is_adopted(name)).collect();
     if jobs.is_empty() && programs.is_empty() {
         return Ok(());
     }
@@ -54,7 +56,7 @@ fn job_positions(admin: &Admin, object: &Object, job: &Job, status: &Status) -> 
         let offsets = status.offsets.iter().filter(|_| is_active).map(|(p, offset)| (*p, *offset));
         return Ok(job.reads.iter().map(|t| (t.clone(), offsets.clone().collect())).collect());
     }
-    let mut positions = group_positions(admin, &object.id.application())?;
+    let mut positions = group_positions(admin, &object.application())?;
     positions.retain(|topic, _| job.reads.contains(topic));
     // A query commits no offsets for a global table.
     if status.state != QueryState::Running || status.is_behind {

@@ -212,7 +212,6 @@ impl View {
                     return Err(e.clone());
                 } else if self.advanced.wait_until(&mut progress, deadline).timed_out() {
                     let (topic, lag) = (&self.source.topic, lag(&progress));
-                    // The command of release 0.4 reads the number from the text.
                     let e = try_again(format!("the node is loading {topic}: {lag} offsets left"));
                     return Err(e.with_cause(Cause::TableLoading { offsets_left: lag as u64 }));
                 }

@@ -7,7 +7,7 @@ use super::protocol::{
 };
 use super::script::{self, parse_script, read_files};
 use super::{StatementResult, local_queries, pull, response};
-use crate::compat::server_text::{effect, staleness_of};
+use crate::compat::server_text::staleness_of;
 use crate::connection::{interrupted, note_change};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
@@ -123,7 +123,7 @@ impl Client {
         let executed = self.request_dry_run(&format!("CREATE OR REPLACE{rest}"), timeout).ok()?;
         // The first line is the title of the dry run.
         let line = executed.message.lines().nth(1)?.to_owned();
-        (effect(&executed) == Effect::Unchanged)
+        (executed.effect == Some(Effect::Unchanged))
             .then(|| StatementResult::new(line, None, Vec::new()))
     }
 
@@ -440,7 +440,8 @@ impl Client {
         *self.updated.lock() = (at, updated);
         let pending = executed.pending.and_then(|id| self.await_node(id, request_id, deadline));
         let has_details = executed.message.lines().count() > 1;
-        let is_notable = pending.is_some() || has_details || effect(&executed) == Effect::Replaced;
+        let is_notable =
+            pending.is_some() || has_details || executed.effect == Some(Effect::Replaced);
         if let Some(Status { state, error, .. }) = pending {
             let why = error.as_deref().unwrap_or("see SHOW QUERIES");
             // The other lines are about dependents.

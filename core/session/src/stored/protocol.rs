@@ -170,7 +170,7 @@ pub struct Executed {
     /// The other objects that the statement has changed.
     #[serde(default)]
     pub updated: Vec<String>,
-    /// For a dry run, that of its first statement. Servers up to release 0.4 send none.
+    /// For a dry run, that of its first statement.
     #[serde(default)]
     pub effect: Option<Effect>,
 }

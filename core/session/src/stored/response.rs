@@ -1,11 +1,10 @@
 //! The errors of the extension API, with their typed causes.
 //!
 //! An error in the API's own framing has only a code and a message. So a client says in its request
-//! that it accepts an error as the body of a successful response, `{"error": ...}`. A server up to
-//! release 0.4 ignores that, and a client of such a release does not say it.
+//! that it accepts an error as the body of a successful response, `{"error": ...}`. A client up to
+//! release 0.4 does not say that.
 
 use super::protocol::{ClientRequest, decode_json, to_json};
-use crate::compat::server_text;
 use serde::{Deserialize, Serialize};
 use wellhead_base::error::Cause;
 use wellhead_base::{Code, Error, Result};
@@ -60,7 +59,7 @@ fn encode_error(e: &Error) -> Vec<u8> {
 
 /// The body of a response, or its error in either form.
 pub(super) fn decode(response: Result<Vec<u8>>) -> Result<Vec<u8>> {
-    let body = response.map_err(server_text::recognize)?;
+    let body = response?;
     // Any other body fails to parse at its first key.
     let Ok(ErrorBody::Error { code, message, has_position, names_plan_node, offsets_left }) =
         serde_json::from_slice(&body)
@@ -99,14 +98,12 @@ mod tests {
     }
 
     #[test]
-    fn a_released_peer_gets_and_sends_the_released_forms() {
+    fn a_client_that_accepts_no_error_body_gets_a_plain_error() {
         let request = encode_request(&ClientRequest::Definitions);
         assert!(matches!(protocol::decode(&request), Ok(ClientRequest::Definitions)));
         assert_eq!(decode(Ok(encode(&"error"))), Ok(encode(&"error")));
 
         let (released, e) = (encode(&ClientRequest::Definitions), try_again("t: 9 offsets left"));
         assert_eq!(serve(&released, &|_| Err(e.clone())), Err(e.clone()));
-        let cause = round_trip(&released, &e).typed_cause();
-        assert_eq!(cause, Some(Cause::TableLoading { offsets_left: 9 }));
     }
 }

@@ -74,11 +74,10 @@ impl Destination for StorePath {
         }
     }
 
-    fn target(&self, io: Io, rng: Rng, _: &Policy, environment: &Environment) -> Box<dyn Target> {
+    fn target(&self, io: Io, rng: Rng, _: &Policy, _: &Environment) -> Box<dyn Target> {
         let folder = StoreFolder::new(io, &self.store);
-        let layout = if environment.has_older_nodes { Layout::V1 } else { Layout::V2 };
         let target =
-            ParquetTarget::new(Box::new(folder), &self.path, self.format.clone(), layout, rng);
+            ParquetTarget::new(Box::new(folder), &self.path, self.format.clone(), Layout::V2, rng);
         Box::new(target.with_required_layout(self.layout))
     }
 }

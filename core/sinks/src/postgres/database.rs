@@ -61,16 +61,8 @@ impl Destination for DatabaseTable {
         Some(&self.table.name)
     }
 
-    fn target(
-        &self,
-        io: Io,
-        _: Rng,
-        policy: &Policy,
-        environment: &Environment,
-    ) -> Box<dyn Target> {
-        let mut table = self.table.clone();
-        table.hidden_rank.take_if(|_| environment.has_older_nodes);
-        Box::new(PostgresTarget::new(io, self.server.clone(), table, policy.clone()))
+    fn target(&self, io: Io, _: Rng, policy: &Policy, _: &Environment) -> Box<dyn Target> {
+        Box::new(PostgresTarget::new(io, self.server.clone(), self.table.clone(), policy.clone()))
     }
 }
 

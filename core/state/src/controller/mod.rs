@@ -177,6 +177,9 @@ impl Controller {
             stopping: false,
             directories: new.directories,
         };
+        if let Err(e) = check_features(image, &broker) {
+            return Decision { records: Vec::new(), response: Err(e) };
+        }
 
         if let Some(b) = known.filter(|b| b.incarnation == new.incarnation) {
             // The same process retries, or has new listeners.
@@ -283,14 +286,6 @@ impl Controller {
             return reject(Code::INVALID_REGISTRATION, why);
         }
 
-        if let Some((feature, level)) = image.unsupported_feature(&new.features) {
-            let why = format!(
-                "The cluster uses {feature} at level {level}, which broker {id} does not support. \
-                 Upgrade it."
-            );
-            return reject(Code::UNSUPPORTED_VERSION, why);
-        }
-
         let Some(known) = image.node(id).filter(|b| b.incarnation != new.incarnation) else {
             return Ok(());
         };
@@ -359,6 +354,7 @@ impl Controller {
                 result.stop = true;
             } else if !beat.want_fence
                 && !broker.stopping
+                && !broker.is_older_release()
                 && result.caught_up
                 && directories::has_online_dir(broker, failed)
             {
@@ -520,6 +516,24 @@ impl Controller {
         }
         Decision { records, response: Ok(()) }
     }
+}
+
+/// Fails if a broker lacks what the cluster uses.
+fn check_features(image: &MetadataImage, broker: &Broker) -> Result<(), Error> {
+    let id = broker.id;
+    let why = if broker.is_older_release() {
+        format!("Node {id} runs a release before 0.5, which cannot join. Upgrade it.")
+    } else if broker.is_apache_kafka() && image.archives().next().is_some() {
+        format!("The cluster has tiered topics, which Apache Kafka's broker {id} cannot serve.")
+    } else if let Some((feature, level)) = image.unsupported_feature(&broker.features) {
+        format!(
+            "The cluster uses {feature} at level {level}, which broker {id} does not support. \
+             Upgrade it."
+        )
+    } else {
+        return Ok(());
+    };
+    Err(api_error(Code::UNSUPPORTED_VERSION, why))
 }
 
 /// Returns the broker if it is registered with this epoch.

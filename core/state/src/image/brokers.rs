@@ -56,6 +56,11 @@ impl Broker {
     pub fn is_apache_kafka(&self) -> bool {
         self.features.iter().any(|l| l.feature == APACHE_KAFKA_MARKER)
     }
+    /// Whether it runs any release of Wellhead. Under Apache Kafka's controllers, its brokers have
+    /// no marker. But only ours declare a feature with an unlimited range, to ignore it.
+    pub fn is_wellhead(&self) -> bool {
+        !self.is_apache_kafka() && self.features.iter().any(|l| l.max == i16::MAX)
+    }
     /// Whether this directory is online on the broker. Zero means unassigned.
     pub fn serves(&self, directory: TopicId) -> bool {
         directory.is_zero() || self.directories.is_empty() || self.directories.contains(&directory)

@@ -1,8 +1,7 @@
 //! The rules of the catalog topic, which holds stored queries and their owners. A client that
 //! changed it could run a query as any user.
 
-use super::compat::{CATALOG_LEVEL, protects_catalog};
-use super::{Broker, MetadataImage, Topic, api_error};
+use super::{MetadataImage, Topic, api_error};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, TopicId};
@@ -20,14 +19,7 @@ impl MetadataImage {
 
     /// Fails unless all registered nodes protect the catalog, and its name is not taken.
     pub fn check_catalog_supported(&self) -> Result<(), Error> {
-        if let Some(Broker { id, .. }) = self.nodes().find(|b| !protects_catalog(&b.features)) {
-            let reason = format!(
-                "stored queries need Wellhead 0.3 or later on all nodes, but node {id} runs an \
-                 earlier release or Apache Kafka: upgrade or remove it"
-            );
-            return Err(api_error(Code::UNSUPPORTED_VERSION, reason));
-        }
-        self.check_finalized("stored queries", CATALOG_LEVEL)?;
+        self.check_no_kafka_broker("stored queries")?;
         if self.topic(CATALOG_TOPIC).is_some() && self.catalog().is_none() {
             let reason = format!(
                 "stored queries need the topic name {CATALOG_TOPIC}, but a client has created \
@@ -43,7 +35,7 @@ impl MetadataImage {
 pub fn catalog_protected() -> Error {
     let reason = format!(
         "The topic {CATALOG_TOPIC} holds the stored queries, and only the brokers may change it. \
-         Use `wellhead sql --server`."
+         Use `wellhead shell`."
     );
     api_error(Code::INVALID_TOPIC_EXCEPTION, reason)
 }

@@ -403,8 +403,6 @@ impl MetadataImage {
             Resource::Group(id) if id.is_empty() => {
                 Err(api_error(Code::INVALID_REQUEST, "Default group resources are not allowed."))
             }
-            // An earlier release would drop the configs from its snapshots.
-            Resource::Group(_) => self.check_nodes_support_groups("Group configs"),
             Resource::Broker(name) if !name.is_empty() => match name.parse::<i32>() {
                 Err(_) => Err(api_error(
                     Code::INVALID_REQUEST,

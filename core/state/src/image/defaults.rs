@@ -64,7 +64,7 @@ impl MetadataImage {
     /// The records that bring the agreed defaults up to date.
     pub fn agree_on_defaults(&self) -> Vec<Record> {
         let declared = self.nodes().filter(|b| !b.is_apache_kafka()).map(|b| self.declared_by(b));
-        // A leader of release 2 would not apply them, while the controller relied on it.
+        // Until a takeover from Apache Kafka is complete, the nodes do not all declare them.
         let Some(agreed) =
             declared.reduce(ReplicationRules::safest).filter(|_| self.feature_level() > 0)
         else {

@@ -55,10 +55,19 @@ impl MetadataImage {
             .collect_btree()
     }
 
+    /// Apache Kafka's controllers would ignore the desired state.
+    fn check_own_controllers(&self) -> Result<(), Error> {
+        if self.feature_level() > 0 {
+            return Ok(());
+        }
+        let why = "Decommissioning needs a cluster with Wellhead's controllers.";
+        Err(api_error(Code::INVALID_REQUEST, why))
+    }
+
     /// What DescribeConfigs shows of the controller's state. It includes the racks, which Metadata
     /// omits for nodes that are down.
     pub fn describe_desired_state(&self) -> Result<Vec<(String, String)>, Error> {
-        self.check_upgraded()?;
+        self.check_own_controllers()?;
         let mut entries = Vec::new();
         for node in self.nodes() {
             entries.push((decommissioning_key(node.id), self.decommissioning(node.id).to_string()));
@@ -82,7 +91,7 @@ impl MetadataImage {
         &self,
         changes: &[AlterConfig],
     ) -> Result<BTreeMap<String, String>, Error> {
-        self.check_upgraded()?;
+        self.check_own_controllers()?;
         let mut state = self.brokers.get(Self::CONTROLLER_STATE).map_or_default(|s| (**s).clone());
         let invalid = || {
             api_error(Code::INVALID_CONFIG, "Only node/ID/decommissioning=true|false can be set.")

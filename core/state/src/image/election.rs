@@ -147,8 +147,8 @@ impl MetadataImage {
         })
     }
 
-    /// Whether an election outside the ISR compares the replicas' logs. Apache Kafka's brokers and
-    /// nodes of release 2 do not report theirs.
+    /// Whether an election outside the ISR compares the replicas' logs. Apache Kafka's brokers do
+    /// not report theirs, and its controllers take no reports.
     pub fn compares_logs(&self, p: &Partition) -> bool {
         self.feature_level() > 0
             && p.replicas.len() > 1

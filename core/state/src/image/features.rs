@@ -3,25 +3,24 @@
 //! Kafka are preserved but not advertised.
 
 use super::brokers::APACHE_KAFKA_MARKER;
-use super::compat::{
-    CATALOG_LEVEL, GROUPS_LEVEL, KEY_INDEX_LEVEL, TIER_LEVEL, TRANSACTION_VERSION,
-    TRANSACTIONS_LEVEL, WELLHEAD_VERSION, protects_catalog, supports_groups, supports_transactions,
-};
 use super::group_protocols::GroupProtocol;
 use super::{
     Broker, Decision, FeatureRange, METADATA_VERSION, MetadataImage, Record, TRANSACTIONS_TOPIC,
-    api_error,
+    WELLHEAD_VERSION, api_error,
 };
 use wellhead_base::{Code, Error};
 
 /// Declared by Apache Kafka's brokers, and by ours under its controllers.
 pub(super) const KRAFT_VERSION: &str = "kraft.version";
 
+/// Tells clients that they may use protocol v2 (KIP-890).
+const TRANSACTION_VERSION: (&str, i16) = ("transaction.version", 2);
+
 /// Unsupported Kafka features, which can only be set to level 0.
 const SWITCHED_OFF: [&str; 1] = ["eligible.leader.replicas.version"];
 
 /// The ranges that this node registers. Unsupported features are accepted at any level and ignored,
-/// since a directory from Kafka may have them.
+/// since a directory from Kafka may have them. `Broker::is_wellhead` relies on that.
 pub fn levels() -> Vec<FeatureRange> {
     let (name, newest) = METADATA_VERSION;
     let off = SWITCHED_OFF.iter().map(|name| FeatureRange {
@@ -75,47 +74,47 @@ pub struct FeatureUpdate {
 }
 
 impl MetadataImage {
-    /// The finalized level of `wellhead.version`: 0 while a node of release 2 may be a member.
+    /// The finalized level of `wellhead.version`. It is 0 for a standalone node, and under Apache
+    /// Kafka's controllers.
     pub fn feature_level(&self) -> i16 {
         self.features.get(WELLHEAD_VERSION.0).copied().unwrap_or(0)
     }
 
-    /// Whether the level of transactions is finalized, or needs no finalization.
+    /// False while Apache Kafka's controllers have a broker that declares no `transaction.version`.
     pub fn transactions_enabled(&self) -> bool {
-        self.feature_level() >= TRANSACTIONS_LEVEL
-            || self.enables_features_on_use()
-                && self.nodes().all(|b| supports_transactions(&b.features))
+        self.feature_level() > 0
+            || self.nodes().all(|b| {
+                b.is_wellhead() || b.is_apache_kafka() || b.supports(TRANSACTION_VERSION.0, 1)
+            })
     }
 
-    /// Whether any log may have transactions, so that earlier releases must be kept out.
+    /// Whether any log may have transactions.
     pub fn transactions_in_use(&self) -> bool {
         self.topic(TRANSACTIONS_TOPIC).is_some() && self.transactions_enabled()
     }
 
+    /// Whether there is state that needs data format 3, because release 0.2 would lose or expose it.
+    pub fn needs_format_3(&self) -> bool {
+        self.transactions_in_use() || self.catalog().is_some() || self.group_protocols_in_use()
+    }
+
+    /// Fails if one of Apache Kafka's brokers is registered, since it lacks these `features`.
+    pub fn check_no_kafka_broker(&self, features: &str) -> Result<(), Error> {
+        let Some(Broker { id, .. }) = self.nodes().find(|b| !b.is_wellhead()) else {
+            return Ok(());
+        };
+        let message = format!(
+            "{features} need Wellhead on all nodes, but node {id} runs Apache Kafka: replace or \
+             remove it"
+        );
+        Err(api_error(Code::UNSUPPORTED_VERSION, message))
+    }
+
     /// A finalized feature and level that `levels` does not support.
     pub fn unsupported_feature(&self, levels: &[FeatureRange]) -> Option<(&str, i16)> {
-        // A cluster's first node may have used them before any level is finalized.
-        if self.transactions_in_use() && !supports_transactions(levels) {
-            return Some((WELLHEAD_VERSION.0, TRANSACTIONS_LEVEL));
-        }
         let known = |name: &str, level: i16| {
             levels.iter().any(|l| l.feature == name && (l.min..=l.max).contains(&level))
         };
-        if self.catalog().is_some() && !protects_catalog(levels) && !known(APACHE_KAFKA_MARKER, 1) {
-            return Some((WELLHEAD_VERSION.0, CATALOG_LEVEL));
-        }
-        if self.group_protocols_in_use() && !supports_groups(levels) {
-            return Some((WELLHEAD_VERSION.0, GROUPS_LEVEL));
-        }
-        if !known(WELLHEAD_VERSION.0, KEY_INDEX_LEVEL)
-            && !known(APACHE_KAFKA_MARKER, 1)
-            && self.topics().any(|topic| topic.key_partitioner().is_some())
-        {
-            return Some((WELLHEAD_VERSION.0, KEY_INDEX_LEVEL));
-        }
-        if !known(WELLHEAD_VERSION.0, TIER_LEVEL) && self.archives().next().is_some() {
-            return Some((WELLHEAD_VERSION.0, TIER_LEVEL));
-        }
         self.features
             .iter()
             .filter(|(name, _)| *name != WELLHEAD_VERSION.0 || !known(APACHE_KAFKA_MARKER, 1))
@@ -148,7 +147,7 @@ impl MetadataImage {
     /// The newest level, unless there are Apache Kafka brokers, which follow the finalized one.
     fn transaction_version(&self) -> Option<Feature> {
         let (name, max) = TRANSACTION_VERSION;
-        let only_ours = self.nodes().all(|b| b.supports(WELLHEAD_VERSION.0, TRANSACTIONS_LEVEL));
+        let only_ours = self.nodes().all(Broker::is_wellhead);
         let level =
             if only_ours { max } else { self.features.get(name).map_or(0, |l| max.min(*l)) };
         self.transactions_enabled().then_some(Feature { name, min: level, max, level })

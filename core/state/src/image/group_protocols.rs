@@ -1,9 +1,9 @@
-//! The upgrade gate of consumer, share and streams groups. Any node may become a group's
-//! coordinator, so a protocol is enabled only if all nodes implement it.
+//! Which of consumer, share and streams groups are enabled. Any node may become a group's
+//! coordinator, so beside Apache Kafka's brokers the finalized features decide.
 
-use super::compat::{GROUPS_LEVEL, WELLHEAD_VERSION, supports_groups};
 use super::{
-    Feature, FeatureUpdate, MetadataImage, Record, SHARE_STATE_TOPIC, UpgradeType, api_error,
+    Broker, Feature, FeatureUpdate, MetadataImage, Record, SHARE_STATE_TOPIC, UpgradeType,
+    api_error,
 };
 use wellhead_base::{Code, Error};
 
@@ -48,7 +48,6 @@ impl MetadataImage {
     /// Fails with UNSUPPORTED_VERSION and the remedy unless the protocol is enabled.
     pub fn check_group_protocol(&self, protocol: GroupProtocol) -> Result<(), Error> {
         const ENABLED: &str = "group.coordinator.rebalance.protocols";
-        self.check_nodes_support_groups("Consumer, share and streams groups")?;
         let (name, feature) = (protocol.name(), self.group_feature(protocol));
         let remedy = if feature.level == 0 {
             format!("finalize the feature {}={}", feature.name, feature.max)
@@ -65,13 +64,7 @@ impl MetadataImage {
     /// Whether there is state that an earlier release would lose or expose. Consumer and streams
     /// groups do not count: it ignores their members and keeps their offsets.
     pub fn group_protocols_in_use(&self) -> bool {
-        (self.topic(SHARE_STATE_TOPIC).is_some() || !self.groups.is_empty())
-            && self.groups_enabled()
-    }
-
-    fn groups_enabled(&self) -> bool {
-        (self.feature_level() >= GROUPS_LEVEL || self.enables_features_on_use())
-            && self.nodes().all(|b| supports_groups(&b.features))
+        self.topic(SHARE_STATE_TOPIC).is_some() || !self.groups.is_empty()
     }
 
     /// The records that switch a protocol off, if the update asks for that.
@@ -89,9 +82,8 @@ impl MetadataImage {
     /// The newest level. The finalized one applies if there are Apache Kafka brokers, which follow
     /// it, or once an operator has switched the protocol off.
     pub(super) fn group_feature(&self, protocol: GroupProtocol) -> Feature {
-        let (name, newest) = protocol.feature();
-        let max = if self.groups_enabled() { newest } else { 0 };
-        let only_ours = self.nodes().all(|b| b.supports(WELLHEAD_VERSION.0, GROUPS_LEVEL));
+        let (name, max) = protocol.feature();
+        let only_ours = self.nodes().all(Broker::is_wellhead);
         let finalized = self.features.get(name).map_or(0, |level| max.min(*level));
         let is_manual = self.controller_state(protocol.manual_key()).is_some();
         let level = if only_ours && !is_manual { max } else { finalized };

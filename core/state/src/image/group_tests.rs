@@ -123,25 +123,14 @@ fn a_dead_letter_topic_must_opt_in() {
 }
 
 #[test]
-fn group_protocols_wait_for_all_nodes_and_then_keep_earlier_releases_out() {
-    let share_up_to = |max| vec![FeatureRange { feature: "share.version".into(), min: 0, max }];
+fn group_protocols_follow_the_finalized_features_beside_kafka() {
+    let kafka = vec![FeatureRange { feature: "share.version".into(), min: 0, max: 1 }];
     let enabled =
         |image: &MetadataImage| GroupProtocol::ALL.map(|p| image.check_group_protocol(p).is_ok());
-    let (earlier_release, kafka) = (share_up_to(i16::MAX), share_up_to(1));
     let mut image = broker_with(&[]);
-    register(&mut image, 1, levels());
-    assert_eq!(image.unsupported_feature(&earlier_release), None);
-    register(&mut image, 2, earlier_release.clone());
-    assert_eq!(enabled(&image), [false; 3]);
-    let config = "share.auto.offset.reset=earliest";
-    assert!(set(&mut image, group(), config).unwrap_err().message().contains("node 2"));
-
-    register(&mut image, 2, levels());
-    assert!(set(&mut image, group(), config).unwrap_err().message().contains("cluster finalize"));
-    image.replay(&image.raise_feature_level().unwrap()).unwrap();
+    (1..=2).for_each(|id| register(&mut image, id, levels()));
     assert_eq!(enabled(&image), [true; 3]);
-    set(&mut image, group(), config).unwrap();
-    assert_eq!(image.unsupported_feature(&earlier_release), Some(("wellhead.version", 3)));
+    set(&mut image, group(), "share.auto.offset.reset=earliest").unwrap();
 
     register(&mut image, 3, kafka);
     assert_eq!(enabled(&image), [false; 3]);

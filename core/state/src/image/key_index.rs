@@ -46,7 +46,7 @@ impl MetadataImage {
         } else if !has_index(configs) {
             return Ok(());
         }
-        self.check_key_index_supported().map_err(|e| invalid_config(e.message()))?;
+        self.check_no_kafka_broker("Key indexes").map_err(|e| invalid_config(e.message()))?;
         check_durability(configs)
     }
 
@@ -72,7 +72,7 @@ impl MetadataImage {
             next.insert(PARTITION_COUNT.into(), count.clone());
         }
         if has_index(next) && !topic.has_key_index() {
-            self.check_key_index_supported().map_err(|e| invalid_config(e.message()))?;
+            self.check_no_kafka_broker("Key indexes").map_err(|e| invalid_config(e.message()))?;
         }
         check_durability(next)
     }

@@ -14,7 +14,6 @@ mod assignment;
 mod brokers;
 mod catalog;
 mod codec;
-mod compat;
 mod configs;
 mod controller_state;
 mod defaults;
@@ -57,7 +56,6 @@ pub use archives::{DeletedArchive, TopicArchive};
 pub use brokers::{Broker, Endpoint, FeatureRange};
 pub use catalog::{CATALOG_TOPIC, catalog_protected};
 pub use codec::{CodecError, MetadataEntry, decode, encode_records};
-pub use compat::WELLHEAD_VERSION;
 pub use configs::{AlterConfig, AlterOp, AlterResource, NewConfigs, Resource, ResourceResult};
 pub use defaults::{REPLICATION_SETTINGS, declared_defaults};
 pub use election::{DataLoss, Election, PartitionRole, PartitionTarget, ReplicationRules};
@@ -79,6 +77,7 @@ pub use topics::{
     CreateTopics, CreatedTopic, DeleteTopic, DeletedTopic, GrowTopic, GrownTopic, NewTopic,
     TopicCreated,
 };
+pub use upgrade::{BASE_LEVEL, WELLHEAD_VERSION};
 
 /// The metadata log's topic. It is not in the image and cannot be created or deleted.
 pub const METADATA_TOPIC: &str = "__cluster_metadata";

@@ -2,6 +2,7 @@
 
 use super::client_config::ClientConfig;
 use super::commit_log::{self, CommitLog, latest_versions, version_of};
+use super::commit_metadata::committed_sink_ids;
 use super::deploy::{
     has_lost_records, missing_records, needs_history, reordered_table, replay_caveat,
 };
@@ -25,6 +26,7 @@ use wellhead_client::TopicPartitionOffset;
 use wellhead_streams_engine::advice::FrontEnd;
 use wellhead_streams_engine::engine::joined_tables;
 use wellhead_streams_engine::evolve::edit::reads_history;
+use wellhead_streams_engine::evolve::{self, StoreChange};
 use wellhead_streams_plan::{Checked, released};
 
 /// An application as the cluster knows it.
@@ -240,6 +242,46 @@ impl Applications {
         topics: &BTreeSet<String>,
     ) -> Result<Vec<(String, String)>> {
         super::upstream::stopped_writers(self.connection(), prefix, topics)
+    }
+
+    /// Whether the application's commits and its recorded plan allow that it wrote this topic.
+    #[doc(hidden)]
+    pub fn may_have_written(&self, application: &str, topic: &str, id: &str) -> Result<bool> {
+        let ApplicationResources { committed, history, .. } = find(self.connection(), application)?;
+        let ids = committed_sink_ids(committed.values());
+        let active = history?.active(application, &committed, &FrontEnd::default())?;
+        Ok((ids.is_empty() || ids.contains(id))
+            && active.is_none_or(|a| a.manifest.topology.contains(&format!(" sink {topic} "))))
+    }
+
+    /// Why this plan cannot continue from the application's state. The copy of a source table does
+    /// not count, because the table still has its rows.
+    #[doc(hidden)]
+    pub fn rebuild_reason(
+        &self,
+        application: &str,
+        plan: &released::Checked,
+    ) -> Result<Option<String>> {
+        let plan = &Checked::from(plan);
+        let ApplicationResources { committed, history, internal, .. } =
+            find(self.connection(), application)?;
+        let layouts = match history?.active(application, &committed, &FrontEnd::default())? {
+            Some(active) => active.manifest.stores.into_values().map(|s| s.layout).collect(),
+            None => {
+                let mut layouts = evolve::legacy_layouts(plan);
+                layouts.retain(|store| {
+                    internal.contains_key(&format!("{application}-{}-changelog", store.name))
+                });
+                layouts
+            }
+        };
+
+        Ok(evolve::compare(&layouts, plan).into_iter().find_map(|(name, change)| match change {
+            StoreChange::Rebuild(why) if !name.starts_with("source") => {
+                Some(format!("the store {name} cannot continue ({why})"))
+            }
+            _ => None,
+        }))
     }
 
     /// Why a rebuild with this plan and `state.version` would lack input that the state has had.

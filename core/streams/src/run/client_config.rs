@@ -43,12 +43,9 @@ const PRODUCER_DEFAULTS: &[(&str, &str)] = &[
     ("queue.buffering.max.kbytes", "262144"),
 ];
 
-/// In the `client.id` of a member that reads and writes the markers of repartition topics.
-pub const MARKER_PROTOCOL_TAG: &str = "-wh.2";
-/// Of one that also reads the holds in markers, and the positions of table rows.
-pub const HOLD_PROTOCOL_TAG: &str = "-wh.3-wh.2";
-/// Of one that also reads the records that are encoded by column.
-pub const COLUMN_PROTOCOL_TAG: &str = "-wh.4-wh.3-wh.2";
+/// In a member's `client.id`: the versions of the protocol between members that it supports.
+/// Releases before 0.5 lack the first.
+pub const PROTOCOL_TAG: &str = "-wh.4-wh.3-wh.2";
 
 /// Streams properties, with Kafka Streams' names where they exist.
 pub const STREAMS_PROPERTIES: &[&str] = &[
@@ -251,7 +248,7 @@ impl ClientConfig {
         out.push(("group.id".to_owned(), application.to_owned()));
         let base = self.get("client.id").unwrap_or(application);
         let suffix = self.transactional_suffix.as_deref().unwrap_or_default();
-        let id = format!("{base}{COLUMN_PROTOCOL_TAG}{suffix}");
+        let id = format!("{base}{PROTOCOL_TAG}{suffix}");
         out.push(("client.id".to_owned(), dead_members::client_id(&id).unwrap_or(id)));
         out
     }

@@ -47,8 +47,6 @@ pub struct Supervision {
     pub memory_bytes: AtomicUsize,
     /// Set by each delivery report, which shows progress within a step.
     pub has_written: AtomicBool,
-    /// A node of release 0.3 may take the query over.
-    pub has_earlier_nodes: AtomicBool,
     /// Set for a query that has, or has had, several instances.
     pub confirmation: Mutex<Option<Confirmation>>,
     /// Counts the assignments and revocations.
@@ -80,7 +78,6 @@ impl Supervision {
             has_minimal_steps: false.into(),
             memory_bytes: 0.into(),
             has_written: false.into(),
-            has_earlier_nodes: false.into(),
             confirmation: Mutex::default(),
             rebalances: 0.into(),
             counts_shared_letters: false.into(),

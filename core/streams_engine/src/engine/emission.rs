@@ -7,9 +7,6 @@
 //! A slice of input that would close such a window is held first. Sessions, sliding windows and
 //! buffered rows fall due all the time, so they are held only if the slice makes more than four of
 //! them due per row.
-//!
-//! Release 0.3 ignores the number of emitted results, so no call is suspended while that release
-//! may take the task over.
 
 use super::event_time::timing::{op, waits};
 use super::task::{CHANGE_BYTES, TaskContext};

@@ -132,9 +132,7 @@ impl Engine {
         rows: Chunk,
         of: &InputBatch<'_>,
     ) -> Chunk {
-        let table = self.shared.merged_tables.iter().find(|table| table.source == source);
-        // An earlier release would pass the header on to its sinks.
-        if table.is_none_or(|table| self.time.has_earlier_peers() && table.input != source) {
+        if self.shared.merged_tables.iter().all(|table| table.source != source) {
             return rows;
         }
         let rows = SourcePosition::attach(rows, of.offsets, of.times);

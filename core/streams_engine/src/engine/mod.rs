@@ -130,8 +130,6 @@ pub enum RepartitionMode {
     Local,
     /// Through repartition topics.
     Topics,
-    /// Through topics without markers, while a member runs release 0.2 or earlier.
-    Legacy,
 }
 
 #[derive(Clone, Debug)]

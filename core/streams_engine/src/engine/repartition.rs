@@ -29,7 +29,7 @@ const COLUMNS: u8 = 4;
 /// The position of a row is its record's offset times this, plus its index in the record.
 pub(crate) const ROWS_PER_RECORD: usize = chunk_codec::ROWS_MAX;
 pub(crate) const RECORD_BYTES: usize = 64 << 10;
-pub(crate) const UPDATE_BYTES_MAX: usize = 8 * RECORD_BYTES;
+const UPDATE_BYTES_MAX: usize = 8 * RECORD_BYTES;
 
 /// Identifies one commit of a sending task. Each owner of the task has a higher epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -95,7 +95,7 @@ impl RepartitionHeader {
 }
 
 /// Ends the record whose value was appended to the batch.
-pub(crate) fn end_record(batch: &mut OutputBatch, time: i64) {
+fn end_record(batch: &mut OutputBatch, time: i64) {
     batch.values.push(&[]);
     batch.keys.push(&[]);
     batch.null_keys.push(true);

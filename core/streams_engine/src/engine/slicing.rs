@@ -186,8 +186,7 @@ struct QueueSlice {
 impl Engine {
     /// Bounds all processing until `end_step`.
     pub fn begin_step(&mut self, limit: Option<StepLimit>) {
-        self.outputs.may_suspend =
-            limit.as_ref().is_some_and(|limit| limit.may_suspend) && !self.time.has_earlier_peers();
+        self.outputs.may_suspend = limit.as_ref().is_some_and(|limit| limit.may_suspend);
         self.slicer.begin_step(limit);
         self.outputs.cost = StepCost::default();
         self.tasks.values_mut().for_each(|task| task.is_closing = false);

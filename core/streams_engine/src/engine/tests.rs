@@ -1,11 +1,12 @@
 //! Watermarks within one engine, and the records between two. `run::sim` tests whole groups.
 
-use super::{Checkpoint, Engine, EngineOptions, InputBatch, OutputBatch, RepartitionMode, TaskId};
+use super::{Checkpoint, Engine, EngineOptions, InputBatch, RepartitionMode, TaskId};
 use crate::build::Builder;
 use crate::driver::{InputRecord, TestDriver};
 use crate::ops::Functions;
 use crate::plan::Checked;
 use crate::plan::released::Plan;
+use crate::state::rows::{self, Layout, Rows};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::env::Rng;
@@ -100,43 +101,52 @@ fn feed_partition(
     engine.step(false, None)
 }
 
-/// A sender's output for one row and one commit.
-fn sent(moves: RepartitionMode, has_row_readers: bool) -> Vec<OutputBatch> {
-    let mut sender = half(0, moves);
-    sender.set_has_row_readers(has_row_readers);
+/// A sender's records for one row and one commit, with the row in a record of this kind.
+fn sent(kind: u8) -> (Arc<str>, Vec<Vec<u8>>) {
+    let mut sender = half(0, RepartitionMode::Topics);
     feed(&mut sender, "a", 0, row(500)).unwrap();
     sender.prepare_commit();
     sender.finish_commit();
-    sender.take_outputs()
-}
+    let batches = sender.take_outputs();
+    let mut values: Vec<_> = batches.iter().map(|batch| batch.value(0).unwrap().to_vec()).collect();
+    assert_eq!(values.iter().map(|value| value[0]).collect::<Vec<_>>(), [4, 3]);
 
-#[test]
-fn rows_are_encoded_by_column_unless_a_member_cannot_read_that() {
-    for (has_row_readers, kind) in [(false, 4), (true, 2)] {
-        let batches = sent(RepartitionMode::Topics, has_row_readers);
-        assert_eq!(batches[0].value(0).unwrap()[0], kind);
-
-        let mut receiver = half(1, RepartitionMode::Topics);
-        for (offset, batch) in (0..).zip(&batches) {
-            feed(&mut receiver, &batch.topic, offset, (None, batch.value(0), 1)).unwrap();
+    let repartition = sender.shared.repartitions.values().next().unwrap();
+    let (header, Some(chunk)) = repartition.read(&values[0]).unwrap() else { panic!("no rows") };
+    let types: Vec<_> = chunk.schema.fields().iter().map(|field| field.ty.clone()).collect();
+    let mut row = Rows::default();
+    rows::encode(&types, &chunk.columns, 1, Layout::Plain, &mut row);
+    match kind {
+        // Releases 0.1 and 0.2: an insert and its row, without a marker.
+        1 => values = vec![[&[1, 0], row.get(0)].concat()],
+        // Releases 0.3 and 0.4: no origin, then an insert, its time, no offset and no headers.
+        2 => {
+            let out = &mut values[0];
+            out.clear();
+            header.write(2, out);
+            out.extend([0, 0, 0]);
+            out.extend([500, -1].map(i64::to_be_bytes).as_flattened());
+            out.extend([0, row.get(0).len() as u8]);
+            out.extend(row.get(0));
         }
-        let result = br#"{"v":1,"window_start":0,"window_end":1000,"n":1}"#;
-        assert_eq!(receiver.take_outputs()[0].value(0), Some(&result[..]));
+        _ => {}
     }
+    (repartition.topic.clone(), values)
 }
 
 #[test]
-fn rows_count_with_their_marker_and_those_of_a_release_at_once() {
-    for (moves, counted) in
-        [(RepartitionMode::Topics, &[0, 1][..]), (RepartitionMode::Legacy, &[1])]
-    {
+fn rows_of_each_release_are_read_and_count_with_their_marker_if_they_have_one() {
+    for (kind, counted) in [(4, &[0, 1][..]), (2, &[0, 1]), (1, &[1])] {
+        let (topic, values) = sent(kind);
         let (mut receiver, mut results) = (half(1, RepartitionMode::Topics), Vec::new());
-        for (offset, batch) in (0..).zip(sent(moves, false)) {
-            feed(&mut receiver, &batch.topic, offset, (None, batch.value(0), batch.times[0]))
-                .unwrap();
-            results.push(receiver.take_outputs().len());
+        for (offset, value) in (0..).zip(&values) {
+            feed(&mut receiver, &topic, offset, (None, Some(value), 500)).unwrap();
+            results.push(receiver.take_outputs());
         }
-        assert_eq!(results, counted);
+
+        assert_eq!(results.iter().map(Vec::len).collect::<Vec<_>>(), counted, "kind {kind}");
+        let result = br#"{"v":1,"window_start":0,"window_end":1000,"n":1}"#;
+        assert_eq!(results.pop().unwrap()[0].value(0), Some(&result[..]));
         assert_eq!(receiver.watermarks().into_values().collect::<Vec<_>>(), [500]);
     }
 }
@@ -211,22 +221,18 @@ fn rows_written_during_a_probe_wait_for_the_other_senders() {
 #[test]
 fn a_damaged_repartition_record_is_an_error_and_no_panic() {
     let (mut rng, mut errors) = (Rng::seeded(1), 0);
-    for has_row_readers in [false, true].repeat(10) {
-        let batches = sent(RepartitionMode::Topics, has_row_readers);
+    for kind in [4, 2].repeat(10) {
+        let (topic, values) = sent(kind);
         let mut receiver = half(1, RepartitionMode::Topics);
-        for (offset, batch) in (0..100).zip(batches.iter().cycle()) {
-            let mut value = batch.value(0).unwrap().to_vec();
+        for (offset, mut value) in (0..100).zip(values.into_iter().cycle()) {
             let at = rng.below(value.len() as u64) as usize;
             if rng.below(2) == 0 {
                 value.truncate(at);
             } else {
                 value[at] = rng.below(256) as u8;
             }
-            if let Err(e) = feed(&mut receiver, &batch.topic, offset, (None, Some(&value), 1)) {
-                assert!(
-                    e.message().contains(&format!("offset {offset} of {}", batch.topic)),
-                    "{e}"
-                );
+            if let Err(e) = feed(&mut receiver, &topic, offset, (None, Some(&value), 1)) {
+                assert!(e.message().contains(&format!("offset {offset} of {topic}")), "{e}");
                 errors += 1;
             }
         }

@@ -88,15 +88,6 @@ impl Engine {
         self.time.set_repartition_mode(&mut self.tasks, mode);
     }
 
-    pub fn set_has_earlier_peers(&mut self, has_earlier_peers: bool) {
-        self.time.set_has_earlier_peers(has_earlier_peers);
-    }
-
-    #[doc(hidden)]
-    pub fn set_has_row_readers(&mut self, has_row_readers: bool) {
-        self.time.set_has_row_readers(has_row_readers);
-    }
-
     pub fn take_over(&mut self, now_ms: i64) {
         self.time.take_over(&mut self.tasks, &mut self.outputs, now_ms);
     }

@@ -168,7 +168,7 @@ impl SourcePosition {
         rows.with_headers(headers)
     }
 
-    /// None for a replayed dead letter, and while the group has a member of release 0.3.
+    /// None for a replayed dead letter, and for a row that release 0.3 has repartitioned.
     pub fn of(rows: &Chunk, row: usize) -> Option<SourcePosition> {
         let (_, value) = rows.headers.as_ref()?.get(row).last().filter(|h| h.0 == HEADER)?;
         SourcePosition::read(&mut value?).ok()

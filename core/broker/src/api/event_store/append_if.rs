@@ -170,7 +170,7 @@ impl Call {
     fn check_erasure(&self, target: &KeyTarget) -> Result<()> {
         let (node, name) = (&self.node, &target.topic.name);
         self.context.authorizer(node).topic(Operation::Delete, name)?;
-        let supported = node.metadata.image().check_erasure_supported();
+        let supported = node.metadata.image().check_no_kafka_broker("Erasures");
         supported.map_err(|e| Error::new(Code::POLICY_VIOLATION, e.message()))?;
         if let Some(setting) = node.tier.paused_by(&target.partition) {
             let reason = format!(

@@ -103,6 +103,6 @@ pub(super) fn check_indexed(node: &Node, topic: &Topic) -> Result<()> {
             format!("the topic {} has no key index: set wellhead.key.index=true", topic.name);
         return Err(Error::new(Code::KEY_INDEX_DISABLED, reason));
     }
-    let supported = node.metadata.image().check_key_index_supported();
+    let supported = node.metadata.image().check_no_kafka_broker("Key indexes");
     supported.map_err(|e| Error::new(Code::KEY_INDEX_DISABLED, e.message()))
 }

@@ -236,7 +236,7 @@ impl Repairs {
 }
 
 /// Whether this node must give up a damaged partition that it leads, because the controller takes
-/// no damage reports. `disk_full` does that during an upgrade, and `dir_assignments` under Kafka's
+/// no damage reports. `disk_full` does that in a takeover, and `dir_assignments` under Kafka's
 /// controllers.
 pub(super) fn must_resign(
     local: &LocalNode,

@@ -79,8 +79,7 @@ fn source(node: &Node, position: &CommittedOffset) -> i32 {
 
 fn supports_lag_requests(node: &Node, leader: i32) -> bool {
     let own_quorum = node.cluster().is_some_and(|cluster| !cluster.quorum.is_kafka());
-    own_quorum
-        && node.metadata.image().node(leader).is_some_and(|b| b.supports("wellhead.version", 1))
+    own_quorum && node.metadata.image().node(leader).is_some_and(|b| b.is_wellhead())
 }
 
 /// One entry per position, or None if the source did not answer.
@@ -134,7 +133,7 @@ async fn request_lag(node: &Node, leader: i32, positions: &[CommittedOffset]) ->
     serde_json::from_slice(&call.await.ok()?).ok()
 }
 
-/// For Apache Kafka's brokers and older nodes: ListOffsets gives the lag in records only.
+/// For Apache Kafka's brokers: ListOffsets gives the lag in records only.
 async fn request_end_offsets(node: &Node, leader: i32, positions: &[CommittedOffset]) -> Lags {
     let cluster = node.cluster()?;
     let address = cluster.address_of(leader)?;

@@ -128,7 +128,7 @@ impl Tier {
     pub async fn forward_restore(&self, call: &Call) -> Result<Option<bytes::Bytes>> {
         let cluster = self.membership.cluster().filter(|_| call.needs_controller());
         let Some(cluster) = cluster.filter(|c| !c.is_controller()) else { return Ok(None) };
-        self.local.metadata.image().check_tier_supported()?;
+        self.local.metadata.image().check_no_kafka_broker("Tiered topics")?;
         let Some(controller) = cluster.controller().filter(|c| c.node != cluster.node_id) else {
             return Ok(None);
         };
@@ -237,7 +237,7 @@ impl Tier {
 
     fn check_restore_target(&self) -> Result<()> {
         let image = self.local.metadata.image();
-        image.check_tier_supported()?;
+        image.check_no_kafka_broker("Tiered topics")?;
         let reason = if !self.has_connection {
             format!("a restored topic is tiered, so this node needs {CONNECTION}")
         } else if is_read_only(&self.local, &image) {

@@ -22,6 +22,8 @@ pub(super) struct Queries(BTreeMap<String, Query>);
 
 #[derive(Clone)]
 struct Query {
+    /// Of its object in the catalog.
+    id: u64,
     name: String,
     is_sink: bool,
     reads: BTreeSet<String>,
@@ -53,9 +55,17 @@ struct Relation {
 
 #[derive(Deserialize)]
 struct Job {
+    #[serde(alias = "adopted_work")]
     work: Value,
     reads: BTreeSet<String>,
     writes: BTreeSet<String>,
+    adoption: Option<Adoption>,
+}
+
+#[derive(Deserialize)]
+struct Adoption {
+    application: String,
+    by: u64,
 }
 
 impl Queries {
@@ -76,6 +86,15 @@ impl Queries {
         self.0.is_empty()
     }
 
+    pub fn contains(&self, application: &str) -> bool {
+        self.0.contains_key(application)
+    }
+
+    /// The application of the query or sink with this id.
+    pub fn application(&self, id: u64) -> Option<&str> {
+        self.0.iter().find(|(_, query)| query.id == id).map(|(application, _)| &**application)
+    }
+
     pub fn is_rebuilt(&self, application: &str) -> bool {
         self.0.get(application).is_some_and(|query| query.is_rebuilt)
     }
@@ -91,8 +110,10 @@ impl Queries {
 
     /// Whether a topic has the state of a query that is rebuilt, or that no longer exists.
     pub fn discards(&self, topic: &str) -> bool {
-        let owner = application_of(topic).filter(|_| Role::of(topic) != Role::Source);
-        owner.is_some_and(|owner| self.0.get(owner).is_none_or(|query| query.is_rebuilt))
+        match self.0.iter().find(|(application, _)| is_state_of(topic, application)) {
+            Some((_, query)) => query.is_rebuilt,
+            None => topic.starts_with(QUERY_PREFIX) && Role::of(topic) != Role::Source,
+        }
     }
 
     /// Returns notes on the queries that do not continue, and on the inputs that the others lose.
@@ -283,6 +304,7 @@ impl Query {
         };
         let (is_sink, reads) = (job.work.get("query").is_none(), job.reads);
         let query = Query {
+            id,
             name,
             is_sink,
             reads,
@@ -292,19 +314,14 @@ impl Query {
             starts_over: false,
             lost_inputs: BTreeSet::new(),
         };
-        (application(id), query)
+        let adopted = job.adoption.filter(|adoption| adoption.by == id);
+        (adopted.map_or_else(|| format!("{QUERY_PREFIX}{id:016x}"), |a| a.application), query)
     }
 }
 
-/// Also the name of its group, and the prefix of its internal topics.
-pub(super) fn application(id: u64) -> String {
-    format!("{QUERY_PREFIX}{id:016x}")
-}
-
+/// An application's id is also the name of its group, and the prefix of its internal topics.
 fn is_state_of(topic: &str, application: &str) -> bool {
-    application_of(topic) == Some(application) && Role::of(topic) != Role::Source
-}
-
-fn application_of(topic: &str) -> Option<&str> {
-    topic.get(..QUERY_PREFIX.len() + 16).filter(|_| topic.starts_with(QUERY_PREFIX))
+    let rest = topic.strip_prefix(application);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
+        && Role::of(topic) != Role::Source
 }

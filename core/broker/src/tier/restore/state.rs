@@ -6,7 +6,7 @@
 
 use super::super::role::QUERY_PREFIX;
 use super::plan::Restore;
-use super::queries::{Queries, application};
+use super::queries::Queries;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -67,7 +67,7 @@ impl Ends {
 
     /// Whether a group is a streams application that depends on the records of an empty topic.
     fn has_lost(&self, group: &str, topic: &str) -> bool {
-        if group.starts_with(QUERY_PREFIX) {
+        if group.starts_with(QUERY_PREFIX) || self.queries.contains(group) {
             return self.queries.has_lost(group, topic);
         }
         let commits = self.ids.get(format!("{group}-streams-commits").as_str());
@@ -146,13 +146,13 @@ fn pause_query(
         return Some(RecordEdit::Remove);
     }
     let mut object: serde_json::Map<String, Value> = serde_json::from_slice(value).ok()?;
-    object.get("job").filter(|_| key.starts_with(b"object/"))?.get("work")?;
-    let application = application(object.get("id")?.as_u64()?);
-    if queries.is_rebuilt(&application) {
+    object.get("job").filter(|job| job.is_object() && key.starts_with(b"object/"))?;
+    let application = queries.application(object.get("id")?.as_u64()?);
+    if let Some(application) = application.filter(|application| queries.is_rebuilt(application)) {
         let edit = object.entry("edit").or_insert_with(|| serde_json::Map::new().into());
         // Such a version would tell the query that it needs none of the topic's earlier records.
         if let Some(versions) = edit.get_mut("source_versions").and_then(Value::as_object_mut) {
-            versions.retain(|topic, _| !queries.has_lost(&application, topic));
+            versions.retain(|topic, _| !queries.has_lost(application, topic));
         }
         edit.as_object_mut()?.insert("version".to_owned(), revision.into());
     }

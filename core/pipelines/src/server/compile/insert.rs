@@ -87,6 +87,7 @@ impl Compiler<'_> {
         let max_ahead_ms = parse_max_ahead(take(&mut with, "max_ahead"))?;
         let instances = self.instances(object, take(&mut with, "instances"))?;
         object.edit.backfill = parse_backfill(take(&mut with, "backfill"))?;
+        let adoption = self.adoption(object, take(&mut with, "application"))?;
         if let Some((option, _)) = with.first() {
             let known = super::QUERY_OPTIONS.join(", ");
             return Err(Error::invalid_arg(format!(
@@ -95,10 +96,10 @@ impl Compiler<'_> {
         }
         let mut plan = self.plan(statement, object)?;
         letters.map_or(Ok(()), |topic| attach_topic(&mut plan, &topic))?;
-        self.fit_to_release(&mut plan, object)?;
-        object.job =
-            Some(Job { disk_bytes, max_ahead_ms, instances, ..self.query(object, &plan, memory)? });
-        Ok(())
+        self.keep_early_plan(&mut plan, object);
+        let query = self.query(object, &plan, memory)?;
+        object.job = Some(Job { disk_bytes, max_ahead_ms, instances, adoption, ..query });
+        self.check_adoption(object, &plan)
     }
 
     /// Another release, or a wider inferred schema, gives the same statement another plan.

@@ -8,7 +8,7 @@ use super::{Compiled, Compiler, QUERY_OPTIONS, parse_backfill, parse_max_ahead, 
 use crate::catalog::{Job, Member, Object, Pipeline};
 use crate::server::{dead_letters, drops, shadowing};
 use std::collections::{BTreeMap, BTreeSet};
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Error, Result};
 use wellhead_sql::syntax::{CreatePipeline, Parsed, Statement};
 use wellhead_streams::plan::{Plan, Source};
 use wellhead_streams::sql::Options;
@@ -19,11 +19,6 @@ impl Compiler<'_> {
     pub(super) fn pipeline(mut self, statement: &CreatePipeline) -> Result<Compiled> {
         let CreatePipeline { name, replace, if_not_exists, mut with, statements } =
             statement.clone();
-        if !self.session.node.host.postgres_dialect_enabled()? {
-            let why = "CREATE PIPELINE needs wellhead.version 5: upgrade all nodes, then run \
-                       `wellhead cluster finalize`";
-            return Err(Error::new(Code::UNSUPPORTED_VERSION, why));
-        }
         if let Some(other) = self.session.catalog.named(&name).filter(|o| o.pipeline.is_none()) {
             shadowing::check_use(self.session.node, self.session.caller, other)?;
             let why = format!("the {} {name} already exists: use another name", other.kind());
@@ -197,7 +192,10 @@ impl Compiler<'_> {
 /// A topic that cannot be created would stop all statements.
 fn check_member_options(with: &Options) -> Result<()> {
     for (option, value) in with {
-        if QUERY_OPTIONS.contains(&option.as_str()) {
+        if option == "application" {
+            let why = "a pipeline cannot adopt an application: store the statement by itself";
+            return Err(Error::invalid_arg(why));
+        } else if QUERY_OPTIONS.contains(&option.as_str()) {
             let why = format!("the option {option} belongs after the name of the pipeline");
             return Err(Error::invalid_arg(why));
         } else if option == "partitions" && matches!(value, Scalar::Int(..1)) {

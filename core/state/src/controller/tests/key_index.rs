@@ -1,7 +1,6 @@
 //! The rules of `wellhead.key.index` and `wellhead.key.partitioner`.
 
-use super::recovery::{start, start_with};
-use super::upgrade::{finalize, release_3_levels};
+use super::recovery::{kafka_levels, start, start_with};
 use super::*;
 use crate::image::{GrowTopic, NewConfigs, Resource};
 
@@ -69,24 +68,18 @@ fn partitions_from_an_earlier_release_invalidate_the_partitioner() {
 }
 
 #[test]
-fn both_settings_wait_until_release_3_cannot_return() {
+fn both_settings_wait_until_the_brokers_of_kafka_are_replaced() {
     let mut c = Cluster::of(0);
     for id in 1..=3 {
-        start_with(&mut c, id, -1, release_3_levels()).unwrap();
+        start_with(&mut c, id, -1, kafka_levels()).unwrap();
     }
     create(&mut c, "plain", &[(INDEX.0, "false"), (MURMUR2.0, "none")]).unwrap();
     let enable = |c: &mut Cluster| {
         [create(c, "t", &[INDEX]), create(c, "u", &[MURMUR2]), replace(c, topic("plain"), &[INDEX])]
     };
     for id in 1..=3 {
-        start(&mut c, id);
         assert_eq!(enable(&mut c), [INVALID; 3]);
+        start(&mut c, id);
     }
-    finalize(&mut c).unwrap();
     assert_eq!(enable(&mut c), [Ok(()); 3]);
-
-    let mut single = Cluster::of(0);
-    start(&mut single, 1);
-    create(&mut single, "t", &[MURMUR2]).unwrap();
-    assert_eq!(start_with(&mut single, 2, -1, release_3_levels()), Err(Code::UNSUPPORTED_VERSION));
 }

@@ -1,7 +1,7 @@
 //! Damaged replicas, elections by logs, agreed defaults and the feature level.
-use super::upgrade::finalize;
+use super::upgrade::left_by;
 use super::*;
-use crate::image::{ReplicationRules, declared_defaults, levels};
+use crate::image::{ReplicationRules, declared_defaults, levels, levels_under_kafka};
 use crate::replica::{Repair, RepairInput, RepairStep, damaged_leader_resigns};
 
 /// Restarts a broker with these features.
@@ -36,7 +36,6 @@ pub(super) fn start(c: &mut Cluster, id: i32) {
 fn upgraded(configs: &[(&str, &str)]) -> Cluster {
     let mut c = Cluster::of(3);
     (1..=3).for_each(|id| start(&mut c, id));
-    finalize(&mut c).unwrap();
     c.topic("t", &[1, 2, 3], configs);
     c
 }
@@ -150,7 +149,6 @@ fn the_safest_defaults_apply_once_all_nodes_are_upgraded() {
     let mut declare = |id, own| {
         let features = levels().into_iter().chain(declared_defaults(own)).collect();
         start_with(&mut c, id, -1, features).unwrap();
-        assert_eq!(finalize(&mut c).is_ok(), id == 2);
         (c.image.feature_level(), c.image.rules(c.image.topic("t").unwrap()))
     };
     assert_eq!(declare(1, rules(2, true, true)), (0, rules(1, false, false)));
@@ -166,40 +164,35 @@ fn transaction_version(c: &Cluster) -> Option<i16> {
     level
 }
 
-/// Release 2 accepts any `transaction.version`.
-pub(super) fn release_2_levels() -> Vec<FeatureRange> {
-    let mut levels = levels();
-    levels.retain(|l| l.feature != "wellhead.version");
-    levels.iter_mut().filter(|l| l.feature == "transaction.version").for_each(|l| l.max = i16::MAX);
+/// What one of Apache Kafka's brokers registers.
+pub(super) fn kafka_levels() -> Vec<FeatureRange> {
+    let mut levels = levels_under_kafka();
+    levels.retain(|l| l.feature != "wellhead.version" && l.max < i16::MAX);
     levels
 }
 
 #[test]
-fn transactions_are_enabled_once_all_nodes_support_them() {
+fn transactions_follow_what_the_brokers_of_kafka_support() {
     let mut c = Cluster::of(0);
     assert_eq!(transaction_version(&c), Some(2));
-    for id in [1, 2] {
-        start_with(&mut c, id, -1, release_2_levels()).unwrap();
-    }
-    start(&mut c, 1);
-    assert_eq!(transaction_version(&c), None);
+    let mut kafka = kafka_levels();
+    kafka.retain(|l| l.feature != "transaction.version");
+    start_with(&mut c, 1, -1, kafka.clone()).unwrap();
     start(&mut c, 2);
-    finalize(&mut c).unwrap();
+    assert_eq!(transaction_version(&c), None);
+    start(&mut c, 1);
     assert_eq!(transaction_version(&c), Some(2));
 
-    let mut kafka = release_2_levels();
     kafka.push(FeatureRange::apache_kafka_marker());
     start_with(&mut c, 3, -1, kafka).unwrap();
     assert_eq!(transaction_version(&c), Some(0));
 }
 
 #[test]
-fn an_earlier_release_cannot_join_a_first_node_that_has_used_transactions() {
+fn the_transaction_log_is_always_synced() {
     let mut c = Cluster::of(1);
     start(&mut c, 1);
     c.topic("__transaction_state", &[1], &[("wellhead.durability", "page-cache")]);
-    assert_eq!(c.image.feature_level(), 0);
-    assert_eq!(start_with(&mut c, 2, -1, release_2_levels()), Err(Code::UNSUPPORTED_VERSION));
     assert!(!c.image.rules(c.image.topic("__transaction_state").unwrap()).page_cache);
 }
 
@@ -268,28 +261,20 @@ fn a_repair_begins_only_when_no_election_counts_on_the_replica() {
 }
 
 #[test]
-fn the_catalog_and_nodes_that_would_not_protect_it_exclude_each_other() {
+fn the_catalog_needs_a_cluster_without_kafka_and_a_topic_of_its_own() {
     use crate::image::CATALOG_TOPIC;
-    let mut c = Cluster::of(0);
-    for id in [1, 2] {
-        start_with(&mut c, id, -1, release_2_levels()).unwrap();
-    }
-    start(&mut c, 1);
+    let mut c = left_by(0);
+    start_with(&mut c, 2, -1, kafka_levels()).unwrap();
     assert!(c.image.check_catalog_supported().unwrap_err().message().contains("node 2"));
     // An earlier release lets a client create the topic.
     let id = TopicId::from_random([7; 16]);
     c.image.replay(&Record::Topic { name: CATALOG_TOPIC.into(), id }).unwrap();
-    start(&mut c, 2);
-    finalize(&mut c).unwrap();
+    (1..=3).for_each(|id| start(&mut c, id));
     assert!(c.image.catalog().is_none());
     assert!(c.image.check_catalog_supported().unwrap_err().message().contains("delete it"));
     let deletion = c.image.delete_topics(&[crate::image::DeleteTopic { name: None, id }]);
     c.image.replay(&deletion.records[0]).unwrap();
     c.image.check_catalog_supported().unwrap();
-
-    let mut c = Cluster::of(1);
-    start(&mut c, 1);
     c.topic(CATALOG_TOPIC, &[1], &[]);
-    assert_eq!((c.image.catalog().is_some(), c.image.feature_level()), (true, 0));
-    assert_eq!(start_with(&mut c, 2, -1, release_2_levels()), Err(Code::UNSUPPORTED_VERSION));
+    assert!(c.image.catalog().is_some());
 }

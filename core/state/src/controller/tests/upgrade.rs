@@ -1,112 +1,89 @@
-//! When `wellhead.version` rises.
+//! When `wellhead.version` rises, and which releases may join.
 
-use super::recovery::{release_2_levels, start, start_with};
+use super::recovery::{kafka_levels, start, start_with};
 use super::*;
-use crate::image::{
-    FeatureRange, FeatureUpdate, GroupProtocol, TRANSACTIONS_TOPIC, UpgradeType, levels_under_kafka,
-};
+use crate::image::{FeatureRange, GroupProtocol, levels_under_kafka};
 
-pub(super) fn finalize(c: &mut Cluster) -> Result<(), Code> {
+fn finalize(c: &mut Cluster) -> Result<(), Code> {
     let update =
         FeatureUpdate { name: "wellhead.version".into(), level: 5, upgrade: UpgradeType::Upgrade };
-    let result = c.run(|_, _, image| image.update_features(&[update], false));
-    c.run(Controller::on_time);
-    result.map_err(|e| e.code)
+    c.run(|_, _, image| image.update_features(&[update], false)).map_err(|e| e.code)
 }
 
-pub(super) fn release_3_levels() -> Vec<FeatureRange> {
-    let mut release_3 = levels();
-    release_3.iter_mut().filter(|l| l.feature == "wellhead.version").for_each(|l| l.max = 3);
-    release_3
+/// What a release with this newest level registers. Release 0.2 has none.
+fn older_levels(level: i16) -> Vec<FeatureRange> {
+    let mut older = levels();
+    older.iter_mut().filter(|l| l.feature == "wellhead.version").for_each(|l| l.max = level);
+    older.retain(|l| l.max > 0);
+    older
 }
 
-/// The level, and whether transactions, share groups and stored queries are enabled.
-fn state(c: &mut Cluster) -> (i16, [bool; 3]) {
-    c.run(Controller::on_time);
-    let enabled = [
-        c.image.transactions_enabled(),
-        c.image.check_group_protocol(GroupProtocol::Share).is_ok(),
-        c.image.check_catalog_supported().is_ok(),
-    ];
-    (c.image.effective_feature_level(), enabled)
-}
-
-#[test]
-fn an_upgrade_can_be_rolled_back_until_it_is_finalized() {
+/// Three unfenced nodes, as a release with this level has left them when it was killed.
+pub(super) fn left_by(level: i16) -> Cluster {
     let mut c = Cluster::of(3);
-    // Release 2 treats it as an ordinary topic.
-    c.topic(TRANSACTIONS_TOPIC, &[1], &[]);
-    (1..=4).for_each(|id| start(&mut c, id));
-    assert_eq!(state(&mut c), (0, [false; 3]));
-    assert!(c.image.awaits_finalization() && !c.image.uses_level_3_features());
-    start_with(&mut c, 2, -1, release_2_levels()).unwrap();
-    assert_eq!(finalize(&mut c), Err(Code::INVALID_UPDATE_VERSION));
-    start(&mut c, 2);
-    finalize(&mut c).unwrap();
-    assert_eq!(state(&mut c), (5, [true; 3]));
-    assert_eq!(start_with(&mut c, 2, -1, release_2_levels()), Err(Code::UNSUPPORTED_VERSION));
+    let older = |b: &Broker| Record::Broker(Broker { features: older_levels(level), ..b.clone() });
+    let mut records: Vec<_> = c.image.nodes().map(older).collect();
+    records.extend((level > 0).then(|| Record::Feature { name: "wellhead.version".into(), level }));
+    c.run(|_, _, _| Decision { records, response: () });
+    c
 }
 
 #[test]
-fn standard_sql_waits_until_release_3_cannot_return() {
-    let release_3 = release_3_levels();
+fn the_level_rises_to_5_once_no_older_node_can_be_running() {
+    for level in [0, 3, 4] {
+        let mut c = left_by(level);
+        assert!(c.image.nodes().all(Broker::is_older_release));
+        (1..=2).for_each(|id| start(&mut c, id));
+        c.run(Controller::on_time);
+        assert_eq!(c.image.feature_level(), level);
+
+        c.die(3);
+        assert_eq!(c.image.feature_level(), 5);
+        assert!(c.beat(3, false).fenced, "a node that was only cut off stays out");
+        start(&mut c, 3);
+        assert!(c.image.active(3) && !c.image.awaits_finalization());
+    }
+}
+
+#[test]
+fn a_release_before_0_5_cannot_register() {
+    for level in [0, 3, 4] {
+        for mut c in [Cluster::of(0), left_by(level)] {
+            let registered = start_with(&mut c, 2, -1, older_levels(level));
+            assert_eq!(registered, Err(Code::UNSUPPORTED_VERSION));
+        }
+    }
+}
+
+#[test]
+fn a_cluster_of_release_0_5_that_was_never_finalized_gets_its_level() {
+    let mut c = left_by(4);
+    let current = |b: &Broker| Record::Broker(Broker { features: levels(), ..b.clone() });
+    let records = c.image.nodes().map(current).collect();
+    c.run(|_, _, _| Decision { records, response: () });
+    assert!(c.image.awaits_finalization());
+    c.run(Controller::on_time);
+    assert_eq!(c.image.feature_level(), 5);
+}
+
+#[test]
+fn a_standalone_node_has_all_features_and_stores_no_level() {
     let mut c = Cluster::of(0);
-    for id in 1..=3 {
-        start_with(&mut c, id, -1, release_3.clone()).unwrap();
-    }
-    c.topic(TRANSACTIONS_TOPIC, &[1], &[]);
-    (1..=3).for_each(|id| start(&mut c, id));
-    assert_eq!((state(&mut c), c.image.standard_sql_enabled()), ((3, [true; 3]), false));
-    start_with(&mut c, 2, -1, release_3.clone()).unwrap();
-    start(&mut c, 2);
-    finalize(&mut c).unwrap();
-    assert!(c.image.standard_sql_enabled());
-    assert_eq!(start_with(&mut c, 2, -1, release_3), Err(Code::UNSUPPORTED_VERSION));
-}
-
-#[test]
-fn the_dialect_postgres_waits_until_release_4_cannot_return() {
-    let mut release_4 = levels();
-    release_4.iter_mut().filter(|l| l.feature == "wellhead.version").for_each(|l| l.max = 4);
-    let mut c = Cluster::of(0);
-    for id in 1..=3 {
-        start_with(&mut c, id, -1, release_4.clone()).unwrap();
-    }
-    (1..=3).for_each(|id| start(&mut c, id));
-    assert_eq!((state(&mut c), c.image.postgres_dialect_enabled()), ((4, [true; 3]), false));
-    start_with(&mut c, 2, -1, release_4.clone()).unwrap();
-    assert_eq!(finalize(&mut c), Err(Code::INVALID_UPDATE_VERSION));
-    start(&mut c, 2);
-    finalize(&mut c).unwrap();
-    assert!(c.image.postgres_dialect_enabled());
-    assert_eq!(start_with(&mut c, 2, -1, release_4), Err(Code::UNSUPPORTED_VERSION));
-}
-
-#[test]
-fn a_single_node_rises_by_use_by_request_or_by_forming_a_cluster() {
-    let events: [fn(&mut Cluster); 3] = [
-        |c| c.topic(TRANSACTIONS_TOPIC, &[1], &[]),
-        |c| finalize(c).unwrap(),
-        |c| start(c, if c.image.is_standalone() { 1 } else { 2 }),
-    ];
-    let cases = events.into_iter().zip([3, 5, 5]);
-    for (members, (event, level)) in cases.flat_map(|case| [(0, case), (1, case)]) {
-        let mut c = Cluster::of(members);
-        (1..=members).for_each(|id| start(&mut c, id));
-        assert_eq!(state(&mut c), (0, [true; 3]));
-        event(&mut c);
-        assert_eq!(state(&mut c), (level, [true; 3]));
-        assert!(c.image.standard_sql_enabled());
-        assert_eq!(c.image.feature_level() == 0, c.image.is_standalone());
-    }
+    assert_eq!((finalize(&mut c), c.image.effective_feature_level()), (Ok(()), 5));
+    assert!(c.image.transactions_enabled() && c.image.check_catalog_supported().is_ok());
+    assert!(c.image.check_group_protocol(GroupProtocol::Share).is_ok());
+    assert_eq!(c.image.feature_level(), 0);
+    start(&mut c, 1);
+    assert_eq!(c.image.feature_level(), 5);
 }
 
 #[test]
 fn a_takeover_from_kafka_keeps_the_features_enabled() {
     for removes_broker in [false, true] {
-        let (mut c, mut kafka) = (Cluster::of(3), levels_under_kafka());
-        kafka.retain(|l| l.feature != "wellhead.version");
+        let (mut c, mut kafka) = (Cluster::of(3), kafka_levels());
         start_with(&mut c, 3, -1, kafka.clone()).unwrap();
+        start_with(&mut c, 1, -1, levels_under_kafka()).unwrap();
+        assert!(c.image.node(1).unwrap().is_wellhead() && !c.image.node(3).unwrap().is_wellhead());
         (1..=2).for_each(|id| start(&mut c, id));
         assert_eq!((c.image.feature_level(), c.image.transactions_enabled()), (0, true));
         if removes_broker {

@@ -5,13 +5,14 @@ use super::outage::end_outage;
 use super::phase::Phase;
 use super::{Worker, WorkerState, key_versions};
 use crate::run::State;
+use crate::run::client_config::PROTOCOL_TAG;
 use crate::run::commit_log::version_of;
-use crate::run::compat::{empty_keys, members};
+use crate::run::compat::empty_keys;
 use crate::run::manifest::{CommittedOffsets, OUTDATED, committed_generation};
 use crate::run::restore::StoreToRestore;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Code, Error, Result};
 use wellhead_client::{TopicPartition, TopicPartitionOffset};
 use wellhead_streams_engine::engine::{RepartitionMode, TaskId};
 
@@ -256,7 +257,9 @@ impl Worker {
     /// A member with all partitions repartitions in memory, once it has read what the topics hold.
     fn choose_repartition_mode(&self, r: &mut WorkerState) -> Result<()> {
         let alone = r.active.assignment.is_whole();
-        r.active.engine.set_has_earlier_peers(false);
+        if !alone && !r.active.assignment.is_empty() {
+            self.check_members()?;
+        }
         if r.active.assignment.repartition_topics().is_empty()
             || r.active.assignment.is_empty()
             || alone && r.inputs.unread(&self.cx, &r.active)?.is_empty()
@@ -265,15 +268,29 @@ impl Worker {
             return Ok(());
         }
 
-        let application = &self.cx.config.application;
-        let client_ids = if alone { Vec::new() } else { self.cx.cluster.members(application)? };
-        let mode = members::negotiate(&mut r.active.engine, application, &client_ids);
-        r.active.engine.set_repartition_mode(mode);
-        if mode == RepartitionMode::Topics {
-            r.active.engine.take_over(self.cx.clock.wall_ms());
-            r.active.assignment.enter(Phase::TakingOver { drains: alone });
-        }
+        r.active.engine.set_repartition_mode(RepartitionMode::Topics);
+        r.active.engine.take_over(self.cx.clock.wall_ms());
+        r.active.assignment.enter(Phase::TakingOver { drains: alone });
         Ok(())
+    }
+
+    /// Fails beside a member that cannot read this one's records. A stored query needs no check,
+    /// because its node runs beside no such release.
+    fn check_members(&self) -> Result<()> {
+        if self.cx.cluster.supervision().is_some() {
+            return Ok(());
+        }
+        let application = &self.cx.config.application;
+        let client_ids = self.cx.cluster.members(application)?;
+        let Some(older) = client_ids.iter().find(|id| !id.contains(PROTOCOL_TAG)) else {
+            return Ok(());
+        };
+        let why = format!(
+            "{application} cannot run beside its member {older}, which is of a release before 0.5 \
+             or no streams application. Stop all of its processes, wait until `wellhead streams \
+             list` shows no members, and then start them with this release"
+        );
+        Err(Error::new(Code::UNSUPPORTED_VERSION, why))
     }
 
     /// Commits the new epochs of the tasks, and then lets them read.

@@ -63,11 +63,7 @@ impl Worker {
             clock: self.cx.clock.clone(),
             write_bytes: room_bytes.unwrap_or(usize::MAX),
             is_minimal: self.pacer.is_minimal(),
-            may_suspend: !self
-                .cx
-                .cluster
-                .supervision()
-                .is_some_and(|n| n.has_earlier_nodes.load(Relaxed)),
+            may_suspend: true,
         })
     }
 
@@ -93,7 +89,7 @@ impl Worker {
         Ok(())
     }
 
-    /// A rebuild or release 0.3 may follow a stop, and neither can continue an emission.
+    /// A rebuild may follow a stop, and it cannot continue an emission.
     pub(super) fn finish_emissions(&mut self, r: &mut WorkerState) -> Result<()> {
         while r.active.engine.has_window_emissions()
             && r.active.assignment.phase().may_process()

@@ -233,8 +233,7 @@ impl EventTime {
         }
 
         let input = self.shared.node_by_topic[topic];
-        let applied =
-            self.shared.applied_records(input, partition).filter(|_| !self.has_earlier_peers);
+        let applied = self.shared.applied_records(input, partition);
         out.0.extend(applied.map(|values| (VERSIONS.to_owned(), values)));
         out = out.with(HELD, self.has_held_sender(tasks, task, input).then_some(1));
         let is_late = self.had_late_rows || task.counters.late > 0 || self.exceeds_grace(task);

@@ -108,16 +108,6 @@ impl EventTime {
         }
     }
 
-    /// Whether a receiver of repartitioned rows may run release 0.3 or earlier.
-    pub fn set_has_earlier_peers(&mut self, has_earlier_peers: bool) {
-        self.has_earlier_peers = has_earlier_peers;
-    }
-
-    /// Whether such a receiver may run release 0.4 or earlier, which cannot read columns.
-    pub fn set_has_row_readers(&mut self, has_row_readers: bool) {
-        self.has_row_readers = has_row_readers;
-    }
-
     /// Hands the rows that a task repartitioned to their tasks, or to the outputs.
     pub fn deliver(&self, tasks: &mut TaskSet, outputs: &mut Outputs, from: TaskId) -> Result<()> {
         let shared = &self.shared;
@@ -138,10 +128,6 @@ impl EventTime {
             let (repartition, mut rest) = (&shared.repartitions[&node], Some(rows));
             while let Some(mut rows) = rest {
                 (rows, rest) = rows.load()?;
-                if self.repartition_mode == RepartitionMode::Legacy {
-                    repartition.write_legacy(partition, rows.loaded(), outputs)?;
-                    continue;
-                }
                 let sender = tasks.assigned(from)?.time.senders.entry(node).or_default();
                 sender.uncommitted_rows += rows.len();
                 if shared.timing.nodes[node].timed {
@@ -150,11 +136,7 @@ impl EventTime {
                 let header = RepartitionHeader::new(from.partition, sender.next_commit());
                 let requested = if resumes { RESUMES } else { NEVER };
                 let header = RepartitionHeader { watermark, read_at, requested, ..header };
-                if self.has_row_readers {
-                    repartition.write_rows(&header, partition, rows.loaded(), outputs);
-                } else {
-                    repartition.write(&header, partition, rows.loaded(), outputs);
-                }
+                repartition.write(&header, partition, rows.loaded(), outputs);
             }
         }
         Ok(())

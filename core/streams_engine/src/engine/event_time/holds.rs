@@ -168,12 +168,9 @@ impl EventTime {
         let common =
             (!inputs.repartitions.is_empty()).then(|| self.hold_of(tasks, node, inputs, None));
         let mut risen = Vec::new();
-        // Earlier releases ignore holds, so rows that were held here would be late there.
-        let is_ignored = self.has_earlier_peers && self.holds_other_processes(node);
         // One partition cannot trail itself.
         let waits_for_live = (common.is_some() || inputs.all_sources().count() > 1)
-            && self.source_without_live_hold(node).is_none()
-            && !is_ignored;
+            && self.source_without_live_hold(node).is_none();
         for id in tasks.ids_in(self.shared.plan.nodes[node].subtopology) {
             let mut hold = common.unwrap_or_else(|| self.hold_of(tasks, node, inputs, Some(id)));
             if !waits_for_live {

@@ -101,8 +101,6 @@ pub(super) struct EventTime {
     released_times: Vec<i64>,
     repartition_mode: RepartitionMode,
     may_have_peers: bool,
-    has_earlier_peers: bool,
-    has_row_readers: bool,
     /// See `Checkpoint::had_late_rows`.
     had_late_rows: bool,
     /// Sources whose event time was reported to lie in the future.
@@ -121,8 +119,6 @@ impl EventTime {
             released_times: vec![NEVER; nodes],
             repartition_mode,
             may_have_peers: false,
-            has_earlier_peers: false,
-            has_row_readers: false,
             had_late_rows: false,
             in_future: BTreeSet::new(),
             shared,
@@ -156,9 +152,5 @@ impl EventTime {
 
     pub fn repartition_mode(&self) -> RepartitionMode {
         self.repartition_mode
-    }
-
-    pub fn has_earlier_peers(&self) -> bool {
-        self.has_earlier_peers
     }
 }

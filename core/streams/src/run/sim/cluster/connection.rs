@@ -173,7 +173,7 @@ impl Cluster for SimCluster {
         let nth = group.strip_prefix("chain-").map_or(0, |nth| nth.parse().unwrap());
         let mut group = self.world.group_of(nth * IDS_PER_APPLICATION).borrow_mut();
         self.world.dead.borrow().iter().for_each(|id| group.remove(*id));
-        Ok(vec![crate::run::client_config::COLUMN_PROTOCOL_TAG.to_owned(); group.members()])
+        Ok(vec![crate::run::client_config::PROTOCOL_TAG.to_owned(); group.members()])
     }
     fn commit_idle(&self, _: &str, offsets: &[TopicPartitionOffset]) -> Result<()> {
         self.world.inject_faults(self.id)?;

@@ -1,4 +1,4 @@
-//! Checks that a broker makes in place of a controller of an earlier release or of Apache Kafka.
+//! Checks the ACLs of group configs in place of Apache Kafka's controllers, which do not.
 
 use super::codes::code_and_message;
 use super::group_config_acls::{Configs, authorize, set};
@@ -6,7 +6,7 @@ use super::request::{RequestBody, RequestContext};
 use crate::node::Node;
 use wellhead_auth::acl::{Kind, Operation};
 use wellhead_net::ServiceReply;
-use wellhead_state::image::{AlterOp, MetadataImage, Resource, WELLHEAD_VERSION};
+use wellhead_state::image::{AlterOp, MetadataImage, Resource};
 use wellhead_wire::ApiKey;
 use wellhead_wire::messages::alter_configs_response::AlterConfigsResourceResponse;
 use wellhead_wire::messages::{
@@ -14,22 +14,17 @@ use wellhead_wire::messages::{
     IncrementalAlterConfigsResponse, incremental_alter_configs_response as incremental,
 };
 
-/// The level of `wellhead.version` whose controllers check the ACLs of group configs.
-const GROUP_ACLS_LEVEL: i16 = 4;
-
-/// The controllers of Apache Kafka and of release 0.3 do not check the ACLs of group configs. A
-/// request that may go to one is checked before it is forwarded, and refused as a whole.
+/// A request for those controllers is checked before it is forwarded, and refused as a whole.
 pub(super) fn refuse_forwarding(
     node: &Node,
     context: &RequestContext,
     body: RequestBody,
 ) -> Option<ServiceReply> {
-    let (image, key) = (node.metadata.image(), ApiKey::from_i16(context.header.api_key)?);
-    let is_upgraded = image.nodes().all(|b| b.supports(WELLHEAD_VERSION.0, GROUP_ACLS_LEVEL));
-    if is_upgraded && node.config.kafka_controllers.is_empty() {
+    if node.config.kafka_controllers.is_empty() {
         return None;
     }
 
+    let (image, key) = (node.metadata.image(), ApiKey::from_i16(context.header.api_key)?);
     let resources = match key {
         ApiKey::AlterConfigs => replaced(body.decode(context).ok()?),
         ApiKey::IncrementalAlterConfigs => altered(&image, body.decode(context).ok()?),
