@@ -1,6 +1,6 @@
 //! A broker with a full disk leaves the ISR of the affected partitions, so that they fail over. It
-//! keeps serving reads, and keeps partitions without another in-sync replica. While the controller takes
-//! no damage reports, a damaged leader leaves the ISR in the same way.
+//! keeps serving reads, and keeps partitions without another in-sync replica. While the controller
+//! takes no damage reports, a damaged leader leaves the ISR in the same way.
 
 use super::Cluster;
 use super::replica_repair::must_resign;

@@ -259,7 +259,7 @@ pub(crate) fn warn_of_overruled_settings(config: &Config, image: &MetadataImage)
         {
             tracing::warn!(
                 "this node has {name}={own}, but the cluster uses {used}: a cluster-wide setting \
-                 comes first, then the safest value of all nodes, once all run release 0.3"
+                 comes first, then the safest value of all nodes"
             );
         }
     }

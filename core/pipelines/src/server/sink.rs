@@ -22,7 +22,7 @@ use wellhead_streams::run::admin::Applications;
 use wellhead_streams::sql;
 use wellhead_streams_sql::execute;
 
-/// Release 0.3 would ignore METADATA columns, but it refuses a sink with this unknown option.
+/// Among the stored options of a sink with METADATA columns.
 const METADATA_MARKER: &str = "metadata_columns";
 /// How long a sink relies on the cleanup policy that it has read.
 const POLICY_CACHE_MS: i64 = 5_000;

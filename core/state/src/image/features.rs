@@ -93,7 +93,7 @@ impl MetadataImage {
         self.topic(TRANSACTIONS_TOPIC).is_some() && self.transactions_enabled()
     }
 
-    /// Whether there is state that needs data format 3, because release 0.2 would lose or expose it.
+    /// Whether there is state that release 0.2 would lose or expose.
     pub fn needs_format_3(&self) -> bool {
         self.transactions_in_use() || self.catalog().is_some() || self.group_protocols_in_use()
     }
