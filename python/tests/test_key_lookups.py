@@ -41,12 +41,12 @@ def check(node: Node, read: Callable[[str], Any], uses_index: bool = True) -> No
 @pytest.mark.parametrize(
     ("kind", "key", "condition", "uses_index"),
     [
-        ("STREAM", "string text", "k IN (?, 'bob', 'nobody') AND _offset > 20", True),
-        ("TABLE", "string text", "'bob' = k OR k = '7' OR k = '007'", True),
+        ("STREAM", "text text", "k IN (?, 'bob', 'nobody') AND _offset > 20", True),
+        ("TABLE", "text text", "'bob' = k OR k = '7' OR k = '007'", True),
         ("STREAM", "int int32", "k = 3 + 4", True),
-        ("STREAM", "bytes raw", "k = 'bob'", True),
+        ("STREAM", "bytea raw", "k = 'bob'", True),
         ("STREAM", "int text", "k = 7", False),
-        ("STREAM", "string text", "k = 'bob' OR k > 'an'", False),
+        ("STREAM", "text text", "k = 'bob' OR k > 'an'", False),
     ],
 )
 def test_sql(
@@ -54,7 +54,8 @@ def test_sql(
 ) -> None:
     def read(topic: str) -> Any:
         ty, key_format = key.split()
-        sql = f"""CREATE {kind} t (k {ty} KEY, n int)
+        marker = "PRIMARY KEY" if kind == "TABLE" else "KEY"
+        sql = f"""CREATE TEMP {kind} t (k {ty} {marker}, n int)
                 WITH (topic = '{topic}', key_format = '{key_format}');
             SELECT n, _partition, _offset FROM t WHERE {condition} ORDER BY n"""
         return node.rows(engine, sql, *["ann"] * condition.count("?"))
@@ -72,7 +73,7 @@ def test_explain(node: Node, engine: str) -> None:
 def test_interleaved_keys_keep_their_order_across_pages(node: Node, topic: str) -> None:
     node.create(topic, wellhead_key_index="true")
     node.write(topic, [("aaabc"[n % 5], {"n": n, "x": "x" * 100_000}, 1) for n in range(60)])
-    sql = f"""CREATE STREAM t (k string KEY, n int) WITH (topic = '{topic}', strict = true);
+    sql = f"""CREATE TEMP STREAM t (k text KEY, n int) WITH (topic = '{topic}', strict = true);
         SELECT n FROM t WHERE k IN ('a', 'b')"""
     assert "key index lookup" in str(node.run("streams", sql.replace("SELECT", "EXPLAIN SELECT")))
     assert node.rows("streams", sql) == [[str(n)] for n in range(60) if n % 5 != 4]

@@ -5,7 +5,7 @@ import json
 
 import pytest
 from conftest import heard
-from test_sql_session import rows, write
+from one_off import rows, write
 
 import wellhead
 
@@ -19,8 +19,8 @@ def table(broker, topic, *schema, **options):
     return wellhead.table(topic, *schema, bootstrap=broker.bootstrap_servers, **options)
 
 
-def totals(broker, topic, **options):
-    return rows(broker, TOTALS.format(f'"{topic}"'), **options)
+def totals(broker, topic):
+    return rows(broker, TOTALS.format(f'"{topic}"'))
 
 
 def test_a_word_among_numbers(broker, topic, caplog):
@@ -28,15 +28,15 @@ def test_a_word_among_numbers(broker, topic, caplog):
     frame = table(broker, topic).to_pandas()
     assert (frame.id.count(), frame.amount.max(), frame.amount.sum()) == (2000, 1999, 1997500)
     heard(lambda: caplog.text, lambda log: 'another type, such as "tbd"' in log)
-    caplog.clear()
-    assert totals(broker, topic) == EXPECTED
-    heard(lambda: caplog.text, lambda log: '"tbd", which are read as null' in log)
+    with pytest.warns(wellhead.dbapi.Warning, match='"tbd", which are read as null'):
+        assert totals(broker, topic) == EXPECTED
 
     assert table(broker, topic, {"amount": "json"}).to_pylist()[1500] == {"amount": '"tbd"'}
     with pytest.raises(Exception, match="offset 1500"):
         table(broker, topic, strict=True).to_pylist()
-    with pytest.raises(Exception, match="offset 1500"):
-        totals(broker, topic, strict=True)
+    strict = f"CREATE TEMP STREAM t (amount bigint) WITH (topic = '{topic}', strict = true)"
+    with pytest.raises(wellhead.dbapi.DatabaseError, match="offset 1500"):
+        rows(broker, f"{strict}; {TOTALS.format('t')}")
 
 
 @pytest.mark.parametrize(
@@ -79,7 +79,8 @@ def test_the_latest_rows_of_a_table(broker, producer, topic):
     for row in AMOUNTS:
         producer.produce(topic, json.dumps(row), key=str(row["id"]))
     assert producer.flush(60) == 0
-    assert rows(broker, TOTALS.format("t"), t=table(broker, topic, latest=True)) == EXPECTED
+    amounts = table(broker, topic, latest=True).to_pandas().amount
+    assert [{"n": len(amounts), "top": amounts.max(), "total": amounts.sum()}] == EXPECTED
 
 
 @pytest.mark.parametrize(("suffix", "padding"), [("csv", 1), ("json", 8000)])
@@ -93,7 +94,7 @@ def test_a_file_and_its_topic(broker, topic, tmp_path, suffix, padding):
         rows(broker, TOTALS.format(f"'{file}'"))
     with pytest.raises(ValueError, match='"amount": .*Nothing was loaded'):
         wellhead.load(file, topic, broker.bootstrap_servers)
-    with pytest.warns(UserWarning, match='"tbd", and such values are read as null'):
+    with pytest.warns(wellhead.dbapi.Warning, match='"tbd", and such values are read as null'):
         assert rows(broker, TOTALS.format(f"'{file}' WITH (strict = false)")) == EXPECTED
     with pytest.warns(UserWarning, match="amount"):
         wellhead.load(file, topic, broker.bootstrap_servers, strict=False)
@@ -122,21 +123,20 @@ def test_a_column_that_was_loaded_as_json_stays_json(broker, topic):
 
 
 def test_a_stored_query_keeps_the_type_and_the_row(tmp_path):
-    with wellhead.Broker(tmp_path) as broker, wellhead.QueryClient(broker) as queries:
+    with wellhead.Broker(tmp_path) as broker, wellhead.connect(broker) as db:
         write(broker, "sales", AMOUNTS)
-        queries.execute("CREATE STREAM copied AS SELECT * FROM sales")
-        queries.catch_up(180)
+        db.execute("CREATE STREAM copied AS SELECT * FROM sales")
         assert totals(broker, "copied") == EXPECTED
 
 
 def test_a_repeated_statement_keeps_a_column_that_was_json(tmp_path):
     script = """
         CREATE OR REPLACE STREAM copied AS SELECT * FROM sales;
-        CREATE STREAM IF NOT EXISTS reasons (why json) WITH (partitions = 1);
-        INSERT INTO reasons SELECT amount.why AS why FROM sales"""
-    with wellhead.Broker(tmp_path) as broker, wellhead.QueryClient(broker) as queries:
+        CREATE STREAM IF NOT EXISTS reasons (why jsonb) WITH (partitions = 1);
+        CREATE OR REPLACE QUERY explained AS INSERT INTO reasons SELECT amount.why AS why FROM sales"""
+    with wellhead.Broker(tmp_path) as broker, wellhead.connect(broker) as db:
         for amounts in ([1, {"why": "unknown"}], [1] * 200):
             write(broker, "sales", [{"amount": amount} for amount in amounts])
-            queries.execute(script)
+            db.execute(script)
         assert table(broker, "sales").schema == {"amount": "int"}
         assert table(broker, "copied").schema == {"amount": "json"}

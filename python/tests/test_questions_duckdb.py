@@ -1,22 +1,19 @@
-"""Questions that end beside DuckDB: rows and questions are drawn by a seed, and `wellhead sql` answers what DuckDB answers.
+"""Generated one-off queries over generated rows: both engines give DuckDB's rows, in its order.
 
-WELLHEAD_QUESTION_SEEDS=1000:500 asks other seeds. The command is the one in WELLHEAD_BIN, else the test is skipped: the package's own has no engine."""
+WELLHEAD_QUESTION_SEEDS=1000:500 runs 500 seeds from 1000 on.
+"""
 
 import datetime
-import json
-import math
-import os
 import random
-import subprocess
+from decimal import Decimal
 
+import duckdb
 import pytest
+from differential import seeds
+from one_off import ENGINES, connect
 
-duckdb = pytest.importorskip("duckdb")
-BINARY = os.environ.get("WELLHEAD_BIN")
-pytestmark = pytest.mark.skipif(not BINARY, reason="WELLHEAD_BIN names the command")
-
-COLUMNS = {"k": "string", "g": "int", "x": "int", "f": "float", "b": "bool", "ts": "timestamp"}
-DUCK = {"string": "VARCHAR", "int": "BIGINT", "float": "DOUBLE", "bool": "BOOLEAN", "timestamp": "TIMESTAMP"}
+COLUMNS = "k text, g bigint, x bigint, f double precision, b boolean, ts timestamp"
+START = datetime.datetime(2023, 11, 14, 22, 13, 20)
 
 
 def rows(rng, n):
@@ -28,9 +25,9 @@ def rows(rng, n):
             "x": rng.choice([0, 1, -7, 15, 1_000_000_007]),
             "f": rng.randrange(-40, 40) / 8,
             "b": rng.random() < 0.5,
-            "ts": 1_700_000_000_000 + rng.randrange(0, 200) * 500,
+            "ts": START + datetime.timedelta(milliseconds=rng.randrange(0, 200) * 500),
         }
-        return {c: v if rng.random() < 0.85 else None for c, v in row.items()}
+        return [v if rng.random() < 0.85 else None for v in row.values()]
 
     return [one() for _ in range(n)]
 
@@ -51,7 +48,7 @@ class Draw:
             return f"({self.number(depth - 1)} / {r.choice([2, 4, 8])})"
         if pick < 0.9:
             return f"coalesce({self.number(depth - 1)}, {self.number(0)})"
-        return r.choice([f"abs({self.number(depth - 1)})", "length(k)", "CAST(x AS DOUBLE)", "extract(hour FROM ts)", "CASE WHEN b THEN g ELSE x END"])
+        return r.choice([f"abs({self.number(depth - 1)})", "length(k)", "x::float8", "extract(hour FROM ts)::bigint", "CASE WHEN b THEN g ELSE x END"])
 
     def text(self):
         return self.rng.choice(["k", "upper(k)", "substr(k, 2)", "k || '!'", "replace(k, 'n', 'm')", "CAST(g AS VARCHAR)", "trim(k)"])
@@ -102,56 +99,36 @@ class Draw:
         return f"SELECT {named} {rest} ORDER BY {order}"
 
 
-def plain(value):
-    if isinstance(value, datetime.datetime):
-        return round(value.replace(tzinfo=datetime.timezone.utc).timestamp() * 1000)
-    return float(value) if type(value).__name__ == "Decimal" else value
+def approximate(value):
+    """DuckDB divides decimals as floats."""
+    return pytest.approx(float(value), rel=1e-12) if isinstance(value, float | Decimal) else value
 
 
-def same(a, b):
-    if isinstance(a, (int, float)) and isinstance(b, (int, float)) and not isinstance(a, bool):
-        return math.isclose(a, b, rel_tol=1e-12)
-    return a == b
+def as_floats(row):
+    return [float(value) if isinstance(value, Decimal) else value for value in row]
 
 
-def seeds():
-    first, _, count = os.environ.get("WELLHEAD_QUESTION_SEEDS", "1:6").partition(":")
-    return range(int(first), int(first) + int(count or 1))
-
-
-@pytest.mark.parametrize("seed", seeds())
-def test_answers_are_those_of_duckdb(seed, tmp_path):
+@pytest.mark.parametrize("seed", seeds("WELLHEAD_QUESTION_SEEDS", range(1, 7)))
+def test_rows_are_those_of_duckdb(seed, tmp_path):
     rng = random.Random(seed)
     tables = {"t": rows(rng, 60), "u": rows(rng, 15)}
-    duck = duckdb.connect()
-    declared = []
-    for name, content in tables.items():
-        duck.execute(f"CREATE TABLE {name} ({', '.join(f'{c} {DUCK[t]}' for c, t in COLUMNS.items())})")
-        for r in content:
-            ts = r["ts"] and datetime.datetime.fromtimestamp(r["ts"] / 1000, datetime.timezone.utc).replace(tzinfo=None)
-            duck.execute(f"INSERT INTO {name} VALUES (?, ?, ?, ?, ?, ?)", [*list(r.values())[:5], ts])
-        declared.append(f"CREATE STREAM {name} ({', '.join(f'{c} {t}' for c, t in COLUMNS.items())}) WITH (partitions = {rng.randrange(1, 4)})")
-        values = ", ".join("(" + ", ".join("null" if v is None else "'" + v + "'" if isinstance(v, str) else str(v).lower() for v in r.values()) + ")" for r in content)
-        declared.append(f"INSERT INTO {name} VALUES {values}")
-    questions = []
-    while len(questions) < 40:
-        q = Draw(rng).question()
-        try:
-            questions.append((q, [[plain(v) for v in row] for row in duck.execute(q).fetchall()]))
-        except duckdb.Error:
-            continue  # A number that DuckDB's types do not hold.
-    script = tmp_path / "questions.sql"
-    script.write_text(";\n".join(declared + [part for i, (q, _) in enumerate(questions) for part in (f"SELECT {i} AS question", q)]))
-    done = subprocess.run([BINARY, "sql", "--json", "--data", tmp_path / "data", "-f", script], capture_output=True, text=True, timeout=300)
-    assert done.returncode == 0, f"seed {seed}: {done.stderr}"
-    answers = []
-    for line in done.stdout.splitlines():
-        row = json.loads(line)
-        if list(row) == ["question"]:
-            answers.append([])
-        else:
-            answers[-1].append(list(row.values()))
-    assert len(answers) == len(questions)
-    for (q, want), got in zip(questions, answers):
-        right = len(got) == len(want) and all(same(a, b) for x, y in zip(got, want) for a, b in zip(x, y))
-        assert right, f"seed {seed}: {q}\nDuckDB: {want}\nWellhead: {got}"
+    duck = duckdb.connect(config={"threads": 1})
+    duck.execute("SET integer_division = true")
+    with connect(ENGINES[0], tmp_path) as db, connect(ENGINES[1], tmp_path) as other:
+        for name, content in tables.items():
+            create = f"CREATE TABLE {name} ({COLUMNS})"
+            duck.execute(create)
+            db.execute(f"{create} WITH (partitions = {rng.randrange(1, 4)})")
+            for target in (duck, db):
+                target.executemany(f"INSERT INTO {name} VALUES (?, ?, ?, ?, ?, ?)", content)
+
+        compared = 0
+        while compared < 40:
+            query = Draw(rng).question()
+            try:
+                want = [list(map(approximate, row)) for row in duck.execute(query).fetchall()]
+            except duckdb.Error:
+                continue  # A number that DuckDB's types do not hold.
+            compared += 1
+            for engine, connection in zip(ENGINES, (db, other)):
+                assert list(map(as_floats, connection.execute(query))) == want, f"{engine}: {query}"

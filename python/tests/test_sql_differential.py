@@ -1,4 +1,4 @@
-"""Through a real broker, every front end and every stored query must give DuckDB's rows.
+"""Through a real broker, one-off queries on both engines and stored views must give DuckDB's rows.
 
 WELLHEAD_FRONT_END_SEEDS=1000:100 runs 100 seeds from 1000 on.
 """
@@ -7,33 +7,23 @@ import json
 import re
 import time
 from collections import Counter
-from datetime import datetime, timedelta
-from decimal import Decimal
 
 import pytest
 
 import wellhead
+from wellhead.dbapi import ProgrammingError
 
 pytest.importorskip("duckdb")
-pytest.importorskip("datafusion")
 
 import duckdb
 from differential import seeds
-from differential.front_ends import BINARY, FRONT_ENDS, TIMEOUT, Server, wheel
 from differential.relational import DOMAINS, Generator, Relation
+from differential.server import BINARY, TIMEOUT, Server
+from one_off import ENGINES
 
 pytestmark = pytest.mark.skipif(not BINARY, reason="WELLHEAD_BIN names the command")
 
-
-def parse_date(text):
-    """The command's JSON output has milliseconds since the epoch."""
-    if text.lstrip("-").isdigit():
-        return datetime(1970, 1, 1) + timedelta(milliseconds=int(text))
-    return datetime.fromisoformat(text)
-
-
 REFUSED_EDIT = "cannot (turn a stream into a table|turn a table into a stream)"
-PARSERS = {"int": int, "id": int, "text": str, "money": Decimal, "date": parse_date}
 
 
 @pytest.fixture
@@ -41,14 +31,6 @@ def server(tmp_path):
     started = Server(tmp_path)
     yield started
     started.kill()
-
-
-def multiset(rows, relation):
-    parsers = [PARSERS[domain] for domain in relation.columns.values()]
-    return Counter(
-        tuple(None if v is None else parse(str(v)) for parse, v in zip(parsers, row, strict=True))
-        for row in rows
-    )
 
 
 class Scenario:
@@ -69,7 +51,8 @@ class Scenario:
         key, *values = (f"{c} {DOMAINS[domain][0]}" for c, domain in relation.columns.items())
         columns, options = ", ".join(values), f"partitions = {self.draw.pick([2, 3])}"
         self.oracle.execute(f"CREATE TABLE {name} ({key}, {columns})")
-        self.execute(f"CREATE {self.kind} {name} ({key} KEY, {columns}) WITH ({options})")
+        key += " PRIMARY KEY" if self.kind == "TABLE" else " KEY"
+        self.execute(f"CREATE {self.kind} {name} ({key}, {columns}) WITH ({options})")
         return relation
 
     def store_query(self, readable, depth):
@@ -88,7 +71,7 @@ class Scenario:
             head = f"CREATE OR REPLACE MATERIALIZED VIEW {name} WITH (backfill = true)"
             try:
                 self.execute(f"{head} AS {query.sql[1:-1]}")
-            except ValueError as error:
+            except ProgrammingError as error:
                 print(error)
                 assert re.search(REFUSED_EDIT, str(error))
                 continue
@@ -112,19 +95,17 @@ class Scenario:
                 producer.produce(name, key=str(key), value=row and json.dumps(row))
             assert producer.flush(TIMEOUT) == 0
 
-    def check(self, front_end, text, query):
-        expected = multiset(self.oracle.execute(text).fetchall(), query)
-        found = multiset(front_end(self.server, text), query)
-        assert found == expected, f"{front_end.__name__}: {text}"
+    def check(self, text, engine=ENGINES[0]):
+        expected = Counter(self.oracle.execute(text).fetchall())
+        assert Counter(self.server.execute(text, engine)) == expected, f"{engine}: {text}"
 
     def check_stored_queries(self):
-        self.server.queries.catch_up(TIMEOUT)
-        for name, query in self.views.items():
-            self.check(wheel, f"SELECT {', '.join(query.columns)} FROM {name}", query)
+        for name in self.views:
+            self.check(f"SELECT * FROM {name}")
 
 
 @pytest.mark.parametrize("seed", seeds("WELLHEAD_FRONT_END_SEEDS", range(9)))
-def test_every_front_end_equals_duckdb(server, seed):
+def test_views_and_one_off_queries_equal_duckdb(server, seed):
     scenario = Scenario(server, seed)
     live = scenario.store_query(scenario.inputs, depth=1)
     scenario.check_stored_queries()
@@ -140,8 +121,8 @@ def test_every_front_end_equals_duckdb(server, seed):
         server.start()
     scenario.check_stored_queries()
     for query in scenario.views.values():
-        for front_end in FRONT_ENDS:
-            scenario.check(front_end, query.sql[1:-1], query)
+        for engine in ENGINES:
+            scenario.check(query.sql[1:-1], engine)
 
 
 @pytest.mark.parametrize("seed", seeds("WELLHEAD_FRONT_END_SEEDS", [0, 1, 2, 3, 4, 5, 7, 12]))
@@ -193,19 +174,18 @@ def test_a_window_after_a_chain_of_streams_equals_duckdb(server, seed):
         timed = stage.partition("PARTITION BY")[0].replace("SELECT", "SELECT ms,")
         oracle.execute(f"CREATE VIEW s{number} AS {timed}")
     totals = f"SELECT g, count(*) AS c, sum(n) AS total FROM s{last} GROUP BY g"
-    server.execute(f"CREATE TABLE minutes AS {totals}, TUMBLE('1 minute') GRACE '0s'")
+    server.execute(f"CREATE MATERIALIZED VIEW minutes AS {totals}, TUMBLE('1 minute') GRACE '0s'")
     server.execute("PAUSE s1")
     write(range(3000, 6000))
     server.execute("RESUME s1")
     if draw.chance(0.4):
         server.kill()
         server.start()
-    server.queries.catch_up(TIMEOUT)
     expected = oracle.execute(f"{totals}, ms // 60000").fetchall()
-    assert sorted(wheel(server, "SELECT g, c, total FROM minutes")) == sorted(map(list, expected))
+    assert sorted(server.execute("SELECT g, c, total FROM minutes")) == sorted(expected)
 
 
-def test_every_front_end_refuses_alike(server):
+def test_every_engine_refuses_alike(server):
     server.execute("CREATE STREAM s (n int) WITH (partitions = 1)")
     for query, error in [
         ("SELECT n,\n  nope FROM s", r"nope.*line 2, column 3"),
@@ -213,10 +193,10 @@ def test_every_front_end_refuses_alike(server):
         ("SELECT n,\n  nothing(n) FROM s", r"nothing.*line 2, column 3"),
         ("SELECT n FROM s\n  TABLESAMPLE BERNOULLI (10)", r"TABLESAMPLE.*line 2, column 3"),
     ]:
-        for front_end in FRONT_ENDS:
-            with pytest.raises(ValueError, match=error):
-                front_end(server, query)
-        with pytest.raises(ValueError, match=error):
+        for engine in ENGINES:
+            with pytest.raises(ProgrammingError, match=error):
+                server.execute(query, engine)
+        with pytest.raises(ProgrammingError, match=error):
             server.execute(f"CREATE STREAM refused AS {query}")
     assert server.execute("SHOW QUERIES").to_pylist() == []
     with wellhead.AdminClient({"bootstrap.servers": server.address}) as admin:

@@ -1,56 +1,29 @@
-"""The package's DataFusion and that of the standalone command run the same vectors."""
+"""The vectors of one_off.txt, and what else the two engines of one-off queries must agree on."""
 
-import datetime
-import decimal
+import base64
 import json
-import os
+import math
 import re
-import subprocess
-import sys
+from collections.abc import Iterator
+from contextlib import chdir
+from datetime import UTC, date, datetime, time, timedelta
+from decimal import Decimal
 from pathlib import Path
-from typing import Any, Callable, List, Tuple
+from typing import Any
 
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
+from one_off import ENGINES, connect, reported
 
 import wellhead
+from wellhead.dbapi import ProgrammingError
 
-pytest.importorskip("datafusion")
-
-CORE = Path(__file__).parents[2] / "core"
-PACKAGE = [sys.executable, "-m", "wellhead"]
-Rows = List[List[Any]]
-Run = Callable[[str, List[str]], Tuple[List[Rows], str]]
-
-
-def lines_of(path: str) -> List[str]:
-    """An indented line continues the one before it."""
-    lines = (CORE / path).read_text().replace("\n  ", " ").splitlines()
-    return [line for line in lines if line and not line.startswith("#")]
-
-
-@pytest.fixture(params=["package", "standalone"])
-def command(request: pytest.FixtureRequest) -> List[str]:
-    if request.param == "package":
-        return PACKAGE
-    return [os.environ.get("WELLHEAD_BIN") or pytest.skip("WELLHEAD_BIN names the command")]
-
-
-@pytest.fixture
-def run(command: List[str], tmp_path: Path) -> Run:
-    """Returns the rows of each query, and the warnings."""
-
-    def run(setup: str, queries: List[str]) -> Tuple[List[Rows], str]:
-        script = setup + "".join(f";\nDESCRIBE SELECT 0 AS next_query; {q}" for q in queries)
-        args = [*command, "sql", "--json", "--data", "data", "-f", "-"]
-        done = subprocess.run(args, input=script, cwd=tmp_path, capture_output=True, text=True)
-        results = re.split(r".*next_query.*\n", done.stdout)[1:]
-        assert done.returncode == 0, (queries[len(results) - 1], done.stderr)
-        rows = [[list(json.loads(row).values()) for row in r.splitlines()] for r in results]
-        return rows, done.stderr
-
-    return run
+TEXT = Path(__file__).with_name("one_off.txt").read_text().replace("\n  ", " ")
+(SETUP,), SHARED, DATAFUSION_ONLY = (
+    [line for line in part.splitlines() if not line.startswith("#")] for part in TEXT.split("\n\n")
+)
+Connections = dict[str, wellhead.Connection]
 
 
 def arrow_types() -> Any:
@@ -60,12 +33,12 @@ def arrow_types() -> Any:
         "i32": pa.array([1, 2], "int32"),
         "f32": pa.array([0.1, 2], "float32"),
         "u64": pa.array([1, 2**63 + 1], "uint64"),
-        "d": [datetime.date(2024, 1, 1), datetime.date(2024, 1, 2)],
+        "d": [date(2024, 1, 1), date(2024, 1, 2)],
         "us": pa.array([midnight_us + 1, midnight_us + 900], pa.timestamp("us")),
         "oslo": pa.array([midnight_us * 1000, None], pa.timestamp("ns", "Europe/Oslo")),
-        "tm": [datetime.time(10, 30), None],
-        "dur": [datetime.timedelta(1), None],
-        "st": [{"a": 1, "ts": datetime.date(2020, 1, 1)}, None],
+        "tm": [time(10, 30), None],
+        "dur": [timedelta(1), None],
+        "st": [{"a": 1, "ts": date(2020, 1, 1)}, None],
         "li": pa.array([[1], []], pa.list_(pa.int32())),
         "emb": pa.array([[1], [2]], pa.list_(pa.float32(), 1)),
         "cat": pa.array(["a", "b"]).dictionary_encode(),
@@ -73,104 +46,151 @@ def arrow_types() -> Any:
     })  # fmt: skip
 
 
-def test_one_off_vectors(run: Run, tmp_path: Path) -> None:
-    pq.write_table(arrow_types(), tmp_path / "w.parquet")
-    (tmp_path / "a.csv").write_text("day,v\n2024-01-02,1.5\n")
-    setup, *lines = lines_of("query/vectors/one_off.txt")
-    expected = {query: json.loads(rows) for query, rows in (line.split(" => ") for line in lines)}
-    assert dict(zip(expected, run(setup, list(expected))[0])) == expected
+@pytest.fixture(scope="module")
+def dbs(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Connections]:
+    """Also enters the directory of the vectors' files."""
+    folder = tmp_path_factory.mktemp("vectors")
+    pq.write_table(arrow_types(), folder / "w.parquet")
+    (folder / "a.csv").write_text("day,v\n2024-01-02,1.5\n")
+    data = folder / "data"
+    with chdir(folder), connect(ENGINES[0], data) as db, connect(ENGINES[1], data) as other:
+        db.execute(SETUP)
+        yield dict(zip(ENGINES, (db, other)))
 
 
-# core/datafusion/tests runs the next two in the standalone command's engine.
-@pytest.mark.parametrize("command", [PACKAGE])
-def test_clauses(run: Run) -> None:
-    source = (CORE / "datafusion/tests/queries/clauses.rs").read_text()
-    (setup,) = re.findall(r'STREAMS: &str = "(.*?)";', source, re.S)
-    for i, topic in enumerate(["s", "u", "c", "shop.orders"]):
-        setup = f"CREATE STREAM t{i} (n int) WITH (topic = '{topic}', partitions = 1); {setup}"
-    for topic, k, n, at in re.findall(r'\("(\w)", "(\w)", (\d+), ([\d_]+)\)', source):
-        setup += f"INSERT INTO {topic} VALUES ('{k}', {n}, {int(at)});"
-    cases = [line.split(" | ") for line in lines_of("datafusion/tests/queries/clauses.txt")]
-    expected = {case[0]: case[-1] for case in cases if not case[-1].startswith("!")}
-    results, _ = run(setup + "INSERT INTO c VALUES ('a', 5)", list(expected))
-    texts = [[",".join(json.dumps(v).strip('"') for v in row) for row in rows] for rows in results]
-    assert {query: " ".join(sorted(rows)) for query, rows in zip(expected, texts)} == expected
+def as_in_vectors(value: Any) -> Any:
+    match value:
+        case list() | tuple():
+            return list(map(as_in_vectors, value))
+        case dict():
+            return {name: as_in_vectors(member) for name, member in value.items()}
+        case datetime():
+            return as_in_vectors(value.replace(tzinfo=UTC) - datetime.fromtimestamp(0, UTC))
+        case timedelta():
+            return value / timedelta(milliseconds=1)
+        case date() | time():
+            return value.isoformat()
+        case Decimal():
+            return int(value) if value == int(value) else float(value)
+        case bytes():
+            return base64.b64encode(value).decode()
+        case float() if not math.isfinite(value):
+            return str(value)
+    return value
 
 
-@pytest.mark.parametrize("command", [PACKAGE])
-@pytest.mark.parametrize("name", ["meaning.tsv", "functions.tsv"])
-def test_expressions(run: Run, tmp_path: Path, name: str) -> None:
-    columns, *lines = [line.split("\t") for line in lines_of(f"streams/vectors/{name}")]
-    with wellhead.Broker(tmp_path / "data") as broker:
-        with wellhead.Producer({"bootstrap.servers": broker.bootstrap_servers}) as producer:
-            for _, row in lines[:4]:
-                producer.produce("t", row, partition=0)
-    # Queries do not distinguish negative zero.
-    expected = {
-        line[0]: [json.loads(value.replace('"-0.0"', '"0.0"')) for value in line[2:6]]
-        for line in lines[4:]
-    }
-    query = f"SELECT {', '.join(f'{e} AS x{i}' for i, e in enumerate(expected))} FROM t"
-    (rows,), _ = run(f"CREATE STREAM t ({', '.join(columns[1:])})", [query])
-    assert dict(zip(expected, map(list, zip(*rows)))) == expected
+def differences(db: wellhead.Connection, lines: list[str]) -> list[str]:
+    found = []
+    for query, text in (line.split(" => ") for line in lines):
+        want = json.loads(text)
+        try:
+            with reported() as notes:
+                got = as_in_vectors(db.execute(query).fetchall())
+            if got != want or notes:
+                found.append(f"{query} => {json.dumps(got)} {notes}")
+        except ProgrammingError as error:
+            if not (isinstance(want, str) and re.search(want, str(error))):
+                found.append(f"{query}: {error}")
+    return found
 
 
-def test_exports_pushdown_and_warnings(run: Run, tmp_path: Path) -> None:
-    setup = f"""
-        CREATE STREAM raw (k string KEY, n json, j json, at timestamp) WITH (partitions = 1);
-        CREATE STREAM t (k string KEY, n int, j json, at timestamp) WITH (topic = 'raw');
-        CREATE VIEW v AS SELECT upper(k) AS key, n FROM t;
-        INSERT INTO raw VALUES ('bad', '[]', null, null), ('a', '{2**63 - 1}', '[1]', 1000),
-            ('a', '1', null, null)"""
-    copy = "COPY (SELECT j, at FROM t WHERE k = 'a') TO"
-    results, warnings = run(setup, [
-        "SELECT sum(n) FROM v WHERE key = 'A'",
-        "SELECT count(*) FROM t WHERE _offset > 0 AND CAST(k AS int) = 1",
-        "SELECT count(*) FROM t WHERE k = 'a' AND n <> 1 AND 1 / (n - 1) > 0",
-        f"{copy} 'out.json'",
-        f"{copy} 'out.csv.gz' (NULL '-')",
-    ])  # fmt: skip
-    assert results == [[[None]], [[0]], [[1]], [[2]], [[2]]]
-    overflow, conversion = warnings.splitlines()
-    assert "overflow in 1 value: " in overflow
-    assert "failed conversion in 2 values" in conversion
-    at = "1970-01-01T00:00:01.000Z"
-    written = (tmp_path / "out.json").read_text().splitlines()
-    assert written == [f'{{"j":[1],"at":"{at}"}}', '{"j":null,"at":null}']
-    assert pa.input_stream(tmp_path / "out.csv.gz").read().decode() == f"j,at\n[1],{at}\n-,-\n"
+@pytest.mark.parametrize("engine", ENGINES)
+def test_vectors(dbs: Connections, engine: str) -> None:
+    found = differences(dbs[engine], SHARED)
+    assert not found, "\n".join(found)
 
 
-def test_a_data_frame_keeps_the_types_that_it_passes_through() -> None:
-    given = arrow_types()
-    result = wellhead.sql("SELECT * FROM t", t=given).to_arrow_table()
-    assert result.to_pylist() == given.to_pylist()
-    changed = {f.name: str(f.type) for f in result.schema if f.type != given[f.name].type}
-    assert changed == {"oslo": "timestamp[ns, tz=UTC]"}
+def test_vectors_that_need_datafusion(dbs: Connections) -> None:
+    lines = DATAFUSION_ONLY
+    refusals = [line.split(" => ")[0] + ' => "DataFusion|no function range"' for line in lines]
+    found = differences(dbs["datafusion"], lines) + differences(dbs["streams"], refusals)
+    assert not found, "\n".join(found)
 
 
-def test_a_data_frame_has_logical_types() -> None:
-    query = "SELECT d + 1, us - us, CAST(us AS time), u64 + 1 FROM t LIMIT 1"
-    (row,) = wellhead.sql(query, t=arrow_types()).to_pylist()
-    day, zero = datetime.date(2024, 1, 2), datetime.timedelta(0)
-    assert list(row.values()) == [day, zero, datetime.time(0), decimal.Decimal(2)]
+def test_both_engines_order_and_name_alike(dbs: Connections) -> None:
+    dbs["streams"].execute("""
+        CREATE STREAM s (k text KEY, g text, n int, at timestamptz, paid timestamptz)
+          WITH (timestamp = 'at', partitions = 1);
+        CREATE TABLE people (k text PRIMARY KEY, name text) WITH (partitions = 2);
+        INSERT INTO s VALUES ('b', 'x', 1, to_timestamp(90), to_timestamp(-0.005)),
+          ('a', NULL, 2, to_timestamp(1), to_timestamp(70)), ('a', 'x', 4, to_timestamp(3), NULL);
+        INSERT INTO people VALUES ('b', 'Bob'), ('a', 'Ann')""")
+    queries = """
+        SELECT x FROM (VALUES (1), (2)) v (x) ORDER BY x DESC;
+        SELECT n FROM s LIMIT 1 OFFSET 1;
+        SELECT name FROM people;
+        SELECT collect(n) FROM s;
+        SELECT n, row_number() OVER () FROM s ORDER BY n;
+        SELECT DISTINCT g FROM s ORDER BY g;
+        SELECT count(*) FROM s WHERE n > 9;
+        SELECT g, approx_quantile(n, 0.5), first(n) FROM s GROUP BY g;
+        SELECT n, lag(n) OVER (ORDER BY at) AS before FROM s ORDER BY -n LIMIT 2;
+        SELECT name, n FROM s JOIN people p ON s.k = p.k ORDER BY n;
+        SELECT a.n, b.n FROM s a LEFT JOIN s b WITHIN '1s' ON a.g = b.g ORDER BY 1, 2;
+        SELECT sum(n) FROM s GROUP BY TUMBLE(paid, '10s');
+        SELECT sum(n) FROM s GROUP BY k, HOP('4s', '2s');
+        SELECT sum(n) FROM s GROUP BY k, SESSION('5s');
+        SELECT n FROM s WHERE n > (SELECT avg(n) FROM s) AND at < now();
+        DESCRIBE SELECT CAST(at AS date) AS day FROM s"""
+    for query in queries.split(";"):
+        first, second = (db.execute(query) for db in dbs.values())
+        assert (first.description, first.fetchall()) == (second.description, second.fetchall()), query
 
 
-def test_each_run_counts_its_failed_values() -> None:
-    result = wellhead.sql("SELECT 1 / n FROM t", t={"n": [0, 0, 1]})
-    for _ in range(2):
-        result.collect()
-        assert [values.count for values in result.dropped_records(strict=True)] == [2]
+@pytest.mark.parametrize("engine", ENGINES)
+def test_a_record_that_a_query_does_not_parse_is_not_reported(
+    engine: str, broker: Any, producer: Any, topic: str
+) -> None:
+    for key, value in [("bad", '{"n": []}'), ("good", '{"n": 1}')]:
+        producer.produce(topic, value, key, partition=0)
+    assert producer.flush(60) == 0
+    with connect(engine, broker.bootstrap_servers) as db:
+        with reported():
+            db.execute(f"""CREATE TEMP STREAM m (k text KEY, n int) WITH (topic = '{topic}');
+                CREATE TEMP TABLE latest (k text PRIMARY KEY, n int) WITH (topic = '{topic}');
+                CREATE TEMP VIEW v AS SELECT upper(k) AS key, n FROM m""")
+        for query, want, count in [
+            ("SELECT n FROM m WHERE _offset = 1", 1, 0),
+            ("SELECT n FROM latest WHERE k > 'c'", 1, 0),
+            # Only DataFusion moves a condition into a view.
+            ("SELECT sum(n) FROM v WHERE key = 'GOOD'", 1, int(engine == "streams")),
+            ("SELECT count(*) FROM (SELECT * FROM m)", 2, 0),
+            ("SELECT sum(n) FROM m", 1, 1),
+        ]:
+            with reported() as notes:
+                assert db.execute(query).fetchall() == [(want,)], query
+            assert len(notes) == count, (query, notes)
 
 
-def test_partitions_are_merged_by_time(broker: Any, admin: Any, producer: Any, topic: str) -> None:
+def test_a_table_merges_its_partitions_by_time(
+    broker: Any, admin: Any, producer: Any, topic: str
+) -> None:
     admin.create_topics([wellhead.admin.NewTopic(topic, 2)])[topic].result(30)
     for n in range(6):
         producer.produce(topic, json.dumps({"n": n}), partition=n % 2, timestamp=2**40 + n)
     producer.flush()
-    rows = wellhead.sql(f'SELECT n FROM "{topic}"', bootstrap=broker).to_pydict()
-    assert rows == {"n": list(range(6))}
+    assert wellhead.table(topic, bootstrap=broker).to_pylist() == [{"n": n} for n in range(6)]
 
 
-def test_a_long_chain_of_queries() -> None:
+def test_exports(dbs: Connections) -> None:
+    copy = "COPY (SELECT j, at FROM t WHERE n = 2 OR n IS NULL) TO"
+    for target in ("'out.json'", "'out.csv.gz' (NULL '-')"):
+        assert dbs["datafusion"].execute(f"{copy} {target}").fetchall() == [(2,)]
+    at, later = "1970-01-01T00:00:02.000Z", "1970-01-01T00:00:09.000Z"
+    written = Path("out.json").read_text().splitlines()
+    assert written == [f'{{"j":{{"a": 2}},"at":"{at}"}}', f'{{"j":null,"at":"{later}"}}']
+    written = pa.input_stream("out.csv.gz").read().decode().splitlines()
+    assert written == ["j,at", f'"{{""a"": 2}}",{at}', f"-,{later}"]
+
+
+def test_a_parquet_file_keeps_its_values(dbs: Connections) -> None:
+    db = dbs["datafusion"]
+    assert db.execute("FROM 'w.parquet'").to_pylist() == arrow_types().to_pylist()
+    row = db.execute("SELECT d + 1, us - us, us::time, u64 + 1 FROM 'w.parquet'").fetchone()
+    assert row == (date(2024, 1, 2), timedelta(0), time(microsecond=1), Decimal(2))
+
+
+def test_a_long_chain_of_queries(dbs: Connections) -> None:
     chain = "".join(f", c{i + 1} AS (SELECT n + 1 AS n FROM c{i} GROUP BY 1)" for i in range(150))
-    assert wellhead.sql(f"WITH c0 AS (SELECT 0 AS n){chain} FROM c150").to_pylist() == [{"n": 150}]
+    query = f"WITH c0 AS (SELECT 0 AS n){chain} FROM c150"
+    assert dbs["datafusion"].execute(query).fetchall() == [(150,)]

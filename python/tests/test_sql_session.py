@@ -1,28 +1,17 @@
-"""Names, inferred schemas and parameters in Python's front ends."""
+"""Names, inferred schemas and parameters of connections and `wellhead.table`."""
 
 import datetime
 import json
 from decimal import Decimal
 
 import pytest
+from one_off import rows, write
 
 import wellhead
 from wellhead import streams
 from wellhead.admin import NewTopic
 
-pytest.importorskip("datafusion")
 pandas = pytest.importorskip("pandas")
-
-
-def write(broker, topic, rows):
-    with wellhead.Producer({"bootstrap.servers": broker.bootstrap_servers}) as producer:
-        for row in rows:
-            producer.produce(topic, json.dumps(row))
-        assert producer.flush(60) == 0
-
-
-def rows(broker, query, *params, **tables):
-    return wellhead.sql(query, *params, bootstrap=broker.bootstrap_servers, **tables).to_pylist()
 
 
 def test_late_records_widen_the_schema_or_fail_by_name(broker, topic):
@@ -30,11 +19,10 @@ def test_late_records_widen_the_schema_or_fail_by_name(broker, topic):
     write(broker, topic, [early] * 2000 + [late] + [early] * 2000)
     table = wellhead.table(topic, bootstrap=broker.bootstrap_servers)
     assert table.to_pylist()[2000] == late
-    planned = wellhead.sql(f'SELECT sum(price) FROM "{topic}"', bootstrap=broker.bootstrap_servers)
+    assert rows(broker, f'SELECT sum(price) FROM "{topic}"') == [{"sum": 40009.5}]
     write(broker, topic, [{"price": "free"}])
-    for result in (table, planned):
-        with pytest.raises(Exception, match="offset 4001"):
-            result.to_pylist()
+    with pytest.raises(Exception, match="offset 4001"):
+        table.to_pylist()
 
 
 def test_the_newest_records_of_a_large_topic_widen_its_schema(broker, topic):
@@ -57,24 +45,24 @@ def test_a_frame_comes_back_with_its_types_and_index(broker, topic):
 
 
 def test_stored_tables_and_views(tmp_path):
-    with wellhead.Broker(tmp_path) as broker, wellhead.QueryClient(broker) as queries:
-        queries.execute(
-            """CREATE STREAM orders (item string, n int) WITH (partitions = 1);
-            CREATE TABLE totals AS SELECT item, sum(n) AS n FROM orders GROUP BY item;
+    with wellhead.Broker(tmp_path) as broker, wellhead.connect(broker) as db:
+        db.execute(
+            """CREATE STREAM orders (item text, n int) WITH (partitions = 1);
+            CREATE MATERIALIZED VIEW totals AS SELECT item, sum(n) AS n FROM orders GROUP BY item;
             CREATE VIEW scaled AS SELECT n * $factor AS n FROM totals""",
-            params={"factor": 10},
+            {"factor": 10},
         )
         for total in (1, 2):
-            queries.execute("INSERT INTO orders VALUES (?, ?)", params=["it's", 1])
+            db.execute("INSERT INTO orders VALUES (?, ?)", ["it's", 1])
             assert rows(broker, "SELECT sum(n) AS n FROM totals") == [{"n": total}]
         assert wellhead.table("totals", bootstrap=broker).to_pylist() == [{"item": "it's", "n": 2}]
         assert len(wellhead.table("totals", {"n": int}, bootstrap=broker).to_pylist()) == 2
         assert wellhead.table("scaled", bootstrap=broker).to_pylist() == [{"n": 20}]
-        assert rows(broker, "DESCRIBE scaled") == [{"column": "n", "type": "int"}]
+        assert db.execute("DESCRIBE scaled").fetchall() == [("n", "bigint")]
 
 
 def test_a_key_in_two_partitions_has_one_latest_row(tmp_path):
-    with wellhead.Broker(tmp_path) as broker, wellhead.QueryClient(broker) as queries:
+    with wellhead.Broker(tmp_path) as broker, wellhead.connect(broker) as db:
         config = {"bootstrap.servers": broker.bootstrap_servers}
         with wellhead.AdminClient(config) as admin, wellhead.Producer(config) as producer:
             admin.create_topics([NewTopic("t", 2, config={"retention.ms": "-1"})])["t"].result()
@@ -82,9 +70,10 @@ def test_a_key_in_two_partitions_has_one_latest_row(tmp_path):
                 value = json.dumps({"n": n}) if n < 6 else None
                 producer.produce("t", value, key, partition=partition, timestamp=n)
             assert producer.flush(60) == 0
-        queries.execute("CREATE TABLE t (k string KEY, n int)")
+        db.execute("CREATE TABLE t (k text PRIMARY KEY, n int)")
         expected = [{"k": "a", "n": 2}, {"k": "b", "n": 4}]
-        assert queries.find("t") == expected
+        lookups = [db.execute("SELECT * FROM t WHERE k = ?", [k]).to_pylist() for k in "abc"]
+        assert lookups == [expected[:1], expected[1:], []]
         assert rows(broker, "SELECT * FROM t ORDER BY k") == expected
         assert wellhead.table("t", bootstrap=broker).to_pylist() == expected
 
@@ -98,8 +87,7 @@ def test_a_parameter_keeps_its_value(broker, value):
     assert rows(broker, "SELECT ? AS x", [value]) == [{"x": value}]
 
 
-def test_params_can_still_name_a_table(broker):
-    assert rows(broker, "SELECT x FROM params", params={"x": [1]}) == [{"x": 1}]
+def test_params_can_name_a_stream_of_an_application():
     app = streams.App("parameters")
     numbers = app.stream("numbers", {"n": int})
     app.sql("SELECT n FROM params", params=numbers).to("all")

@@ -1,11 +1,10 @@
 """Differential tests of whole SQL statements: every engine must give DuckDB's result.
 
-WELLHEAD_STATEMENT_SEEDS=1000:500 runs 500 seeds from 1000 on in the test driver and the one-off
-engine. WELLHEAD_PROCESS_SEEDS does the same for real processes, and WELLHEAD_COMMIT_SEEDS for each
+WELLHEAD_STATEMENT_SEEDS=1000:500 runs 500 seeds from 1000 on in the test driver and as one-off
+queries. WELLHEAD_PROCESS_SEEDS does the same for real processes, and WELLHEAD_COMMIT_SEEDS for each
 commit of a pipeline. Seeds from 1000000 on draw nested statements.
 """
 
-import os
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -19,9 +18,10 @@ pytest.importorskip("pyarrow")
 
 from differential import seeds
 from differential.commits import check_commits, follows_input
-from differential.engines import difference, in_duckdb, in_one_off_engine, in_test_driver
+from differential.engines import difference, in_duckdb, in_one_off_query, in_test_driver
 from differential.nested import FIRST_SEED, draw_case
 from differential.processes import Topics, check_in_processes
+from one_off import ENGINES
 
 # The listed seeds below FIRST_SEED each failed once. A change to the draws needs new ones.
 DRIVER_SEEDS = [
@@ -70,13 +70,15 @@ def test_driver(seed: int) -> None:
     assert not found, found
 
 
-@pytest.mark.skipif("WELLHEAD_BIN" not in os.environ, reason="WELLHEAD_BIN names the command")
 @pytest.mark.parametrize("seed", seeds("WELLHEAD_STATEMENT_SEEDS", ONE_OFF_SEEDS))
-def test_one_off_engine(seed: int, bootstrap: str) -> None:
+def test_one_off_engines(seed: int, bootstrap: str) -> None:
     case, prefix = draw_case(seed), f"once{seed}-"
     Topics(case, bootstrap, prefix).write(case.records)
-    found = difference(case, in_one_off_engine(case, bootstrap, prefix), in_duckdb(case))
-    assert not found, found
+    print(case.query.one_off(prefix))
+    expected = in_duckdb(case)
+    for engine in ENGINES:
+        found = difference(case, in_one_off_query(case, engine, bootstrap, prefix), expected)
+        assert not found, f"{engine}: {found}"
 
 
 @pytest.mark.parametrize("seed", seeds("WELLHEAD_PROCESS_SEEDS", PROCESS_SEEDS))

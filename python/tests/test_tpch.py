@@ -98,13 +98,10 @@ class Query:
     views: list[str]
     select: str
 
-    def expected(self, db: duckdb.DuckDBPyConnection) -> list[dict[str, Any]]:
+    def expected(self, db: duckdb.DuckDBPyConnection) -> list[tuple[Any, ...]]:
         for view in self.views:
             db.execute(view.replace("create", "create or replace"))
-        # DuckDB has no precision in an interval, and names an aggregate by its text.
-        cursor = db.execute(self.select.replace("day (3)", "day"))
-        names = [column[0].replace("(", "_").rstrip(")") for column in cursor.description]
-        return [dict(zip(names, row)) for row in cursor.fetchall()]
+        return db.execute(self.select).fetchall()
 
 
 def instantiate(number: int, template: str, databases: list[duckdb.DuckDBPyConnection]) -> Query:
@@ -112,9 +109,11 @@ def instantiate(number: int, template: str, databases: list[duckdb.DuckDBPyConne
     candidates = f"SELECT DISTINCT {PARAMETERS[number].replace('sales', SALES)} ORDER BY ALL"
     for values in databases[1].execute(candidates).fetchall():
         text = re.sub(r":(\d+)", r"{\1}", template.replace(":s", "0")).format(None, *values)
+        # Neither DuckDB nor PostgreSQL has a precision of days.
+        text = text.replace("day (3)", "day")
         *views, select = (s for s in text.split(";") if "select" in s)
         query = Query(views, select + (f" limit {LIMITS[number]}" if number in LIMITS else ""))
-        if sum(any(any(row.values()) for row in query.expected(db)) for db in databases) >= 2:
+        if sum(any(any(row) for row in query.expected(db)) for db in databases) >= 2:
             return query
     raise AssertionError(f"Q{number} selects nothing at scale {SCALE}")
 
@@ -129,11 +128,11 @@ def write_changes(producer: wellhead.Producer, old: Snapshot, new: Snapshot) -> 
         assert producer.flush(300) == 0
 
 
-def assert_same(rows: list[dict[str, Any]], expected: list[dict[str, Any]]) -> None:
+def assert_same(rows: list[tuple[Any, ...]], expected: list[tuple[Any, ...]]) -> None:
     """DuckDB divides decimals as floats. Everything else is exact."""
-    first = expected[0] if expected else {}
-    inexact = [name for name, value in first.items() if isinstance(value, float)]
-    exact = [name for name in first if name not in inexact]
+    first = expected[0] if expected else ()
+    inexact = [n for n, value in enumerate(first) if isinstance(value, float)]
+    exact = [n for n in range(len(first)) if n not in inexact]
     got, want = (
         sorted(([row[n] for n in exact], [float(row[n]) for n in inexact]) for row in side)
         for side in (rows, expected)
@@ -156,12 +155,12 @@ def workload(tmp_path_factory: pytest.TempPathFactory) -> Workload:
 def test_query_equals_duckdb(number: int, workload: Workload) -> None:
     folder, states, databases = workload
     query = instantiate(number, (folder / f"{number}.sql").read_text(), databases)
-    script = ";".join([*query.views, f"CREATE TABLE result AS {query.select}"])
+    script = ";".join([*query.views, f"CREATE MATERIALIZED VIEW result AS {query.select}"])
     tables = [table for table in TABLES if re.search(rf"\b{table}\b", script)]
     with (
         tempfile.TemporaryDirectory() as data,
         wellhead.Broker(data, listen="127.0.0.1:0") as broker,
-        wellhead.QueryClient(broker) as client,
+        wellhead.connect(broker, timeout=600) as client,
         wellhead.Producer({"bootstrap.servers": broker.bootstrap_servers}) as producer,
     ):
         for table in tables:
@@ -170,5 +169,4 @@ def test_query_equals_duckdb(number: int, workload: Workload) -> None:
             write_changes(producer, old, {table: new[table] for table in tables})
             if not old:
                 client.execute(script)
-            client.catch_up(600)
-            assert_same(client.execute("SELECT * FROM result").to_pylist(), query.expected(db))
+            assert_same(client.execute("SELECT * FROM result").fetchall(), query.expected(db))

@@ -1,4 +1,4 @@
-"""Warnings reach standard error. Each program runs in a new process, whose log is not set up."""
+"""Each warning is reported once. A program runs in a new process, whose log is not set up."""
 
 import json
 import logging
@@ -10,11 +10,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from one_off import reported
 
 import wellhead
 
 pyarrow = pytest.importorskip("pyarrow")
-pytest.importorskip("datafusion")
 
 #: Makes a query skip the invalid rows of the file before it.
 LENIENT = "WITH (strict = false)"
@@ -33,15 +33,20 @@ def program(broker: Any) -> Run:
     return lambda code: stderr_of("-c", prelude + code)
 
 
-@pytest.fixture(params=["library", "command"])
-def query(request: pytest.FixtureRequest, program: Run, broker: Any, topic: str) -> Run:
-    """Runs SQL in which `t` is the topic, with the column `price`."""
-    if request.param == "library":
-        table = f"wellhead.table({topic!r}, {{'price': int}}, bootstrap=servers)"
-        return lambda sql: program(f"wellhead.sql({sql!r}, bootstrap=servers, t={table}).collect()")
-    create = f"CREATE STREAM t (price int) WITH (topic = '{topic}'); "
-    command = ["-m", "wellhead", "sql", "-b", broker.bootstrap_servers, "-e"]
-    return lambda sql: stderr_of(*command, create + sql)
+def declaration(topic: str) -> str:
+    return f"CREATE TEMP STREAM t (price bigint) WITH (topic = '{topic}')"
+
+
+@pytest.fixture
+def query(broker: Any, topic: str) -> Run:
+    """The warnings of a query in which `t` is the topic, with the column `price`."""
+
+    def run(sql: str) -> str:
+        with wellhead.connect(broker.bootstrap_servers) as db, reported() as notes:
+            db.execute(f"{declaration(topic)}; {sql}")
+        return "\n".join(notes)
+
+    return run
 
 
 @pytest.fixture
@@ -64,20 +69,24 @@ def test_a_table_logs_dropped_records(program: Run, orders: str) -> None:
     assert f"2 rows of {orders}" in line and line.isprintable()
 
 
-def test_a_query_logs_dropped_records_once(query: Run, orders: str, damaged_file: Path) -> None:
-    logged = query(f"SELECT price FROM t UNION ALL SELECT price FROM '{damaged_file}' {LENIENT}")
-    assert logged.count(f"2 rows of {orders}") == logged.count(str(damaged_file)) == 1
+def test_a_query_reports_dropped_records_once(
+    query: Run, broker: Any, orders: str, damaged_file: Path
+) -> None:
+    sources = "t", "t", f"'{damaged_file}' {LENIENT}"
+    sql = " UNION ALL ".join(f"SELECT price FROM {source}" for source in sources)
+    shell = ["-m", "wellhead", "shell", broker.bootstrap_servers, "-c", declaration(orders)]
+    for text in (query(sql), stderr_of(*shell, "-c", sql)):
+        assert text.count(f"2 rows of {orders}") == text.count(str(damaged_file)) == 1
 
 
-def test_each_run_of_a_self_join_logs_dropped_records_once(program: Run, orders: str) -> None:
-    table = f"wellhead.table({orders!r}, {{'price': int}}, bootstrap=servers)"
-    result = f"wellhead.sql('SELECT a.price FROM t a JOIN t b ON a.price = b.price', t={table})"
-    assert program(f"r = {result}; r.collect(); r.collect()").count(f"2 rows of {orders}") == 2
+def test_each_run_of_a_self_join_reports_dropped_records_once(query: Run, orders: str) -> None:
+    join = "SELECT a.price FROM t a JOIN t b ON a.price = b.price"
+    assert query(f"{join}; {join}").count(f"2 rows of {orders}") == 2
 
 
 @pytest.mark.parametrize("cache", ["off", "on"])
 def test_records_behind_an_open_transaction(
-    program: Run, broker: Any, fill: Any, topic: str, tmp_path: Path, monkeypatch: Any, cache: str
+    query: Run, broker: Any, fill: Any, topic: str, tmp_path: Path, monkeypatch: Any, cache: str
 ) -> None:
     monkeypatch.setenv("WELLHEAD_SQL_CACHE", cache)
     monkeypatch.setenv("WELLHEAD_SQL_CACHE_DIR", str(tmp_path / "cache"))
@@ -86,26 +95,11 @@ def test_records_behind_an_open_transaction(
     with wellhead.Producer(config) as p, p.transaction():
         p.produce(topic, "{}")
         p.flush()
-        sql = f'SELECT max(price) FROM "{topic}"'
-        logged = program(f"wellhead.sql({sql!r}, bootstrap=servers).collect()")
+        logged = query("SELECT max(price) FROM t")
     assert logged.count("offset 1100 are behind an open transaction") == 1
 
 
-def test_a_result_reports_dropped_records(broker: Any, orders: str, damaged_file: Path) -> None:
-    table = wellhead.table(orders, {"price": int}, bootstrap=broker)
-    sources = "a", "b", f"'{damaged_file}' {LENIENT}"
-    sql = " UNION ALL ".join(f"SELECT price FROM {source}" for source in sources)
-    result = wellhead.sql(sql, bootstrap=broker, a=table, b=table.select("price"))
-    assert result.dropped_records(strict=True) == []
-    for _ in range(2):
-        assert len(result.to_pylist()) == 7
-        found = sorted((d.count, d.source, d.kind) for d in result.dropped_records())
-        assert found == [(1, str(damaged_file), "unreadable"), (2, orders, "unreadable")]
-    with pytest.raises(wellhead.KafkaException, match=f"2 rows of {orders}"):
-        result.dropped_records(strict=True)
-
-
-def test_a_cell_shows_dropped_records_instead_of_logging_them(
+def test_a_cell_reports_dropped_records_once(
     program: Run, damaged_file: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     pytest.importorskip("IPython")
@@ -115,10 +109,9 @@ from IPython.core.interactiveshell import InteractiveShell
 shell = InteractiveShell.instance()
 shell.run_line_magic("load_ext", "wellhead")
 shell.run_line_magic("wellhead", servers)
-result = shell.run_cell_magic("wellhead", "", "SELECT * FROM '{damaged_file}' {LENIENT}")
-assert "{damaged_file.name}" in repr(result)
+shell.run_cell_magic("wellhead", "", "SELECT * FROM '{damaged_file}' {LENIENT}")
 """
-    assert damaged_file.name not in program(code)
+    assert program(code).count(damaged_file.name) == 1
 
 
 @pytest.mark.usefixtures("orders")
@@ -182,17 +175,9 @@ def test_a_column_that_only_later_records_have(query, fill, topic):
     assert query("SELECT max(price) FROM t") == ""
 
 
-def test_an_unfinished_scan_reports_dropped_records(broker, fill, topic, damaged_file):
+def test_an_unfinished_scan_reports_dropped_records(broker, fill, topic):
     fill(topic, 2, value=["junk", '{"price": 3}'].__getitem__)
     table = wellhead.table(topic, {"price": int}, bootstrap=broker)
-    for source in (table, wellhead.sql(f"FROM '{damaged_file}' {LENIENT}", bootstrap=broker)):
-        with pyarrow.RecordBatchReader.from_stream(source) as reader:
-            reader.read_next_batch()
-            assert [d.count for d in source.dropped_records()] == [1]
-
-
-def test_a_result_reports_the_dropped_records_of_another_that_it_reads(broker, damaged_file):
-    inner = wellhead.sql(f"SELECT * FROM '{damaged_file}' {LENIENT}", bootstrap=broker)
-    outer = wellhead.sql("SELECT * FROM r", bootstrap=broker, r=inner)
-    assert len(outer.to_pylist()) == 3
-    assert [d.count for d in outer.dropped_records()] == [1]
+    with pyarrow.RecordBatchReader.from_stream(table) as reader:
+        reader.read_next_batch()
+        assert [d.count for d in table.dropped_records()] == [1]

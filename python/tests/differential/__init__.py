@@ -1,4 +1,4 @@
-"""The generator and the engines of test_statements.py."""
+"""The generators and engines of test_statements.py and test_sql_differential.py."""
 
 import os
 from collections.abc import Iterable

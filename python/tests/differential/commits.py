@@ -10,9 +10,11 @@ from wellhead.admin import NewTopic
 from .engines import difference, final_rows, in_duckdb
 from .processes import TIMEOUT_S, Topics
 from .rows import Row
-from .statements import Case
+from .statements import Case, Dialect
 
 TRANSACTIONS = 24
+#: A query waits for the views that feed it.
+CATCH_UP = "SELECT count(*) FROM out"
 
 
 def follows_input(case: Case) -> bool:
@@ -28,7 +30,7 @@ def has_interval_join(case: Case) -> bool:
 
 
 def as_pipeline(case: Case, prefix: str) -> str:
-    statements = case.query.continuous(prefix).split(";\n")
+    statements = case.query.continuous(prefix, Dialect.CONNECTION).split(";\n")
     sources = len(case.query.relation.sources)
     declarations, queries = ";".join(statements[:sources]), ";".join(statements[sources:])
     return f"{declarations}; CREATE PIPELINE checked AS BEGIN {queries}; END"
@@ -51,18 +53,18 @@ def check_commits(case: Case, topics: Topics) -> None:
 
     print(f"{case}\n{topics.partitions} partitions, {topics.placement}")
     with (
-        wellhead.QueryClient(topics.bootstrap) as client,
+        wellhead.connect(topics.bootstrap, timeout=TIMEOUT_S) as db,
         wellhead.Producer({**topics.config, "transactional.id": "input"}) as producer,
     ):
-        client.execute(as_pipeline(case, topics.prefix))
+        db.execute(as_pipeline(case, topics.prefix))
         producer.init_transactions(TIMEOUT_S)
         for start, end in zip([0, *ends], ends):
             producer.begin_transaction()
             topics.send(producer, records[start:end])
             producer.commit_transaction(TIMEOUT_S)
             if rng.random() < 0.2 or has_interval_join(case):
-                client.catch_up(TIMEOUT_S)
-        client.catch_up(TIMEOUT_S)
+                db.execute(CATCH_UP)
+        db.execute(CATCH_UP)
 
     tables = committed_tables(case, topics)
     prefixes = [in_duckdb(replace(case, phases=[records[:end]])) for end in ends]

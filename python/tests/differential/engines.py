@@ -1,17 +1,17 @@
-"""Runs a case in DuckDB, the one-off engine and the test driver, and compares results."""
+"""Runs a case in DuckDB, a one-off query and the test driver, and compares results."""
 
 import itertools
 import json
-import os
 import random
-import subprocess
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import duckdb
 import pyarrow as pa
+from one_off import connect
 
 import wellhead.streams as ws
 from wellhead import KafkaException
@@ -21,10 +21,10 @@ from .rows import END_MS, SOURCES, TABLES, Row, partition_of
 from .statements import Case, Query
 
 ARROW_TYPES = {
-    "string": pa.string(),
+    "text": pa.string(),
     "int": pa.int64(),
     "json": pa.struct([("offer", pa.int64()), ("reserve", pa.int64())]),
-    "list<int>": pa.list_(pa.int64()),
+    "int[]": pa.list_(pa.int64()),
 }
 
 
@@ -46,12 +46,9 @@ def in_duckdb(case: Case) -> list[Row]:
         return [dict(zip(names, row)) for row in result.fetchall()]
 
 
-def in_one_off_engine(case: Case, bootstrap: str, prefix: str) -> list[Row]:
-    sql = case.query.one_off(prefix)
-    command = [os.environ["WELLHEAD_BIN"], "-b", bootstrap, "sql", "--json", "-e", sql]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=120)
-    assert done.returncode == 0, f"{done.stderr}\n{sql}"
-    return [json.loads(line) for line in done.stdout.splitlines()]
+def in_one_off_query(case: Case, engine: str, bootstrap: str, prefix: str) -> list[Row]:
+    with connect(engine, bootstrap) as db:
+        return db.execute(case.query.one_off(prefix)).to_pylist()
 
 
 def in_test_driver(case: Case) -> list[Row]:
@@ -125,5 +122,7 @@ def _text(value: Any) -> str:
         return f"[{','.join(map(_text, value))}]"
     if value is None or isinstance(value, bool | str):
         return json.dumps(value)
+    if isinstance(value, datetime):
+        value = (value - datetime.fromtimestamp(0, UTC)) / timedelta(milliseconds=1)
     # Engines add floats in different orders. Adding 0.0 removes the sign of a zero.
     return repr(round(float(value), 7) + 0.0)

@@ -19,19 +19,19 @@ PLACEMENTS = ("crc32", "murmur2", "arbitrary")
 #: The first column is the key.
 SOURCES = {
     "orders": {
-        "id": "string",
-        "customer": "string",
-        "city": "string",
+        "id": "text",
+        "customer": "text",
+        "city": "text",
         "seq": "int",
         "qty": "int",
         "price": "int",
         "bid": "json",
-        "sizes": "list<int>",
+        "sizes": "int[]",
     },
-    "payments": {"pid": "string", "payer": "string", "pseq": "int", "amount": "int"},
-    "shipments": {"sid": "string", "receiver": "string", "sseq": "int", "weight": "int"},
-    "customers": {"cid": "string", "region": "string", "tier": "int"},
-    "accounts": {"aid": "string", "sponsor": "string", "balance": "int"},
+    "payments": {"pid": "text", "payer": "text", "pseq": "int", "amount": "int"},
+    "shipments": {"sid": "text", "receiver": "text", "sseq": "int", "weight": "int"},
+    "customers": {"cid": "text", "region": "text", "tier": "int"},
+    "accounts": {"aid": "text", "sponsor": "text", "balance": "int"},
 }
 TABLES = ("customers", "accounts")
 

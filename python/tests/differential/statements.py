@@ -1,11 +1,12 @@
 """Draws a statement, its input and an edit from a seed.
 
-One text serves all engines. Where DuckDB's spelling differs, `either` embeds both spellings.
+One text serves all engines. Where their spellings differ, `either` embeds all of them.
 """
 
 import random
 import re
 from dataclasses import dataclass, field, replace
+from enum import IntEnum
 
 from .formats import LOGICAL_COLUMNS, LOGICAL_EXPRESSIONS
 from .rows import SOURCES, TABLES, Record, draw_phases
@@ -14,12 +15,30 @@ EDITS = ("add aggregate", "reorder columns", "drop column", "int to float")
 SHAPES = ("aggregate", "window", "table join", "stream join", "join chain", "tables", "select")
 
 
-def either(ours: str, duckdb: str) -> str:
-    return f"«{ours}¦{duckdb}»"
+class Dialect(IntEnum):
+    APP = 1
+    DUCKDB = 2
+    CONNECTION = 3
 
 
-def spell(text: str, duckdb: bool = False) -> str:
-    return re.sub("«(.*?)¦(.*?)»", r"\2" if duckdb else r"\1", text)
+def either(app: str, duckdb: str, connection: str | None = None) -> str:
+    return f"«{app}¦{duckdb}¦{app if connection is None else connection}»"
+
+
+def spell(text: str, dialect: Dialect) -> str:
+    return re.sub("«(.*?)¦(.*?)¦(.*?)»", lambda spellings: spellings[dialect], text)
+
+
+def create(kind: str, name: str, prefix: str) -> str:
+    """The start of a continuous query that writes a STREAM or a TABLE."""
+    if kind == "TABLE":
+        kind = either(kind, "", "MATERIALIZED VIEW")
+    return f"CREATE {kind} {name} WITH (topic = '{prefix}{name}') AS "
+
+
+def lookup() -> str:
+    """Follows the name of a table that a stream looks up."""
+    return either("", "", " FOR SYSTEM_TIME AS OF PROCTIME()")
 
 
 @dataclass
@@ -78,38 +97,36 @@ class Query:
         sessions = self.window and self.window.kind == "SESSION" and not self.final
         return bool(sessions or self.relation.time is None)
 
-    def continuous(self, prefix: str) -> str:
+    def continuous(self, prefix: str, dialect: Dialect = Dialect.APP) -> str:
         """The program. It writes the topic `prefix + "out"`."""
-
-        def create(kind: str, name: str, select: str) -> str:
-            return f"CREATE {kind} {name} WITH (topic = '{prefix}{name}') AS {select}"
-
         statements = self._declarations(prefix)
         for i, select in enumerate(self._branches()):
-            insert = f"INSERT INTO picked {select}"
-            statements.append(insert if i else create("STREAM", "picked", select))
+            head = "INSERT INTO picked " if i else create("STREAM", "picked", prefix)
+            statements.append(head + select)
         select = self._select() + (" EMIT FINAL" if self.final else "")
         if self.rollup:
-            statements.append(create("TABLE", "grouped", select))
-        kind = "TABLE" if self.is_table else "STREAM"
-        return spell(";\n".join([*statements, create(kind, "out", self.rollup or select)]))
+            statements.append(create("TABLE", "grouped", prefix) + select)
+        head = create("TABLE" if self.is_table else "STREAM", "out", prefix)
+        return spell(";\n".join([*statements, head + (self.rollup or select)]), dialect)
 
     def one_off(self, prefix: str) -> str:
-        return spell(";\n".join([*self._declarations(prefix), self._with(self._select())]))
+        statements = [*self._declarations(prefix, "TEMPORARY "), self._with(self._select())]
+        return spell(";\n".join(statements), Dialect.CONNECTION)
 
     def duckdb(self) -> str:
-        return spell(self._with(self._select(duckdb=True)), duckdb=True)
+        return spell(self._with(self._select(duckdb=True)), Dialect.DUCKDB)
 
-    def _declarations(self, prefix: str) -> list[str]:
+    def _declarations(self, prefix: str, scope: str = "") -> list[str]:
         statements = []
         for name in self.relation.sources:
             columns = [f"{c} {self.types.get(c, type_)}" for c, type_ in SOURCES[name].items()]
-            columns[0] += " KEY"
+            kind, key = ("TABLE", "PRIMARY KEY") if name in TABLES else ("STREAM", "KEY")
+            columns[0] += f" {key}"
             format_ = self.formats.get(name, "json")
             if format_ == "connect_json":
                 columns += map(" ".join, LOGICAL_COLUMNS.items())
             statements.append(
-                f"CREATE {'TABLE' if name in TABLES else 'STREAM'} {name} ({', '.join(columns)}) "
+                f"CREATE {scope}{kind} {name} ({', '.join(columns)}) "
                 f"WITH (topic = '{prefix}{name}', format = '{format_}')"
             )
         return statements
@@ -268,12 +285,12 @@ class Generator:
         if query.groups == {} and sources == ["orders"] and not query.window:
             # The one key's state takes about 2 MB, twice the size limit of a record.
             copies = 2_000_000 // sum(len(record.key) - 1 for record in case.records)
-            text = f"repeat(CAST(o.seq AS string), {copies})"
+            text = f"repeat(CAST(o.seq AS text), {copies})"
             query.columns["large"] = f"length(string_agg({text}, ','))"
         case.loses_input = self.chance(0.2)
 
     def streams(self, shape: str) -> Relation:
-        numbers = ["o.seq", "o.qty", "o.price", f"o.sizes[{either('0', '1')}]"]
+        numbers = ["o.seq", "o.qty", "o.price", f"o.sizes[{either('0', '1', '1')}]"]
         texts = ["o.id", "o.customer", "o.city"]
         relation = Relation("orders o", ["orders"], numbers, texts, ["o.seq"], "o.t")
         chain = self.rng.sample(["payments", "shipments", "customers"], 2)
@@ -286,7 +303,7 @@ class Generator:
             relation.numbers += numbers
             if source in TABLES:
                 kind = self.pick("JOIN", "LEFT JOIN")
-                relation.text += f" {kind} {source} {alias} ON o.customer = {key}"
+                relation.text += f" {kind} {source}{lookup()} {alias} ON o.customer = {key}"
                 continue
             span_ms = self.rng.choice([2000, 5000, 30_000])
             within = either(f" WITHIN '{span_ms}ms'", "")
@@ -311,7 +328,7 @@ class Generator:
         a, b = self.number(relation, depth - 1), self.number(relation, depth - 1)
         return self.pick(
             f"({a} {self.pick('+', '-')} {b})",
-            f"({a} {self.pick('*', '/')} 4)",
+            f"({a} {self.pick('* 4', either('/ 4', '/ 4', '/ 4.0'))})",
             f"{self.pick('coalesce', 'nullif', 'greatest', 'least')}({a}, {b})",
             f"abs({a})",
             f"length({self.text(relation)})",
