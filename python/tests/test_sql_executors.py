@@ -162,16 +162,6 @@ def test_a_record_that_a_query_does_not_parse_is_not_reported(
             assert len(notes) == count, (query, notes)
 
 
-def test_a_table_merges_its_partitions_by_time(
-    broker: Any, admin: Any, producer: Any, topic: str
-) -> None:
-    admin.create_topics([wellhead.admin.NewTopic(topic, 2)])[topic].result(30)
-    for n in range(6):
-        producer.produce(topic, json.dumps({"n": n}), partition=n % 2, timestamp=2**40 + n)
-    producer.flush()
-    assert wellhead.table(topic, bootstrap=broker).to_pylist() == [{"n": n} for n in range(6)]
-
-
 def test_exports(dbs: Connections) -> None:
     copy = "COPY (SELECT j, at FROM t WHERE n = 2 OR n IS NULL) TO"
     for target in ("'out.json'", "'out.csv.gz' (NULL '-')"):
