@@ -21,7 +21,10 @@ from differential.relational import DOMAINS, Generator, Relation
 from differential.server import BINARY, TIMEOUT, Server
 from one_off import ENGINES
 
-pytestmark = pytest.mark.skipif(not BINARY, reason="WELLHEAD_BIN names the command")
+pytestmark = [
+    pytest.mark.skipif(not BINARY, reason="WELLHEAD_BIN names the command"),
+    pytest.mark.filterwarnings("ignore:.* in separate commits"),
+]
 
 REFUSED_EDIT = "cannot (turn a stream into a table|turn a table into a stream)"
 

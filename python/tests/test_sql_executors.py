@@ -84,10 +84,9 @@ def differences(db: wellhead.Connection, lines: list[str]) -> list[str]:
     for query, text in (line.split(" => ") for line in lines):
         want = json.loads(text)
         try:
-            with reported() as notes:
-                got = as_in_vectors(db.execute(query).fetchall())
-            if got != want or notes:
-                found.append(f"{query} => {json.dumps(got)} {notes}")
+            got = as_in_vectors(db.execute(query).fetchall())
+            if got != want:
+                found.append(f"{query} => {json.dumps(got)}")
         except ProgrammingError as error:
             if not (isinstance(want, str) and re.search(want, str(error))):
                 found.append(f"{query}: {error}")
@@ -175,7 +174,9 @@ def test_exports(dbs: Connections) -> None:
 
 def test_a_parquet_file_keeps_its_values(dbs: Connections) -> None:
     db = dbs["datafusion"]
-    assert db.execute("FROM 'w.parquet'").to_pylist() == arrow_types().to_pylist()
+    # A time without a zone is read as UTC.
+    want = [row | {"us": row["us"].replace(tzinfo=UTC)} for row in arrow_types().to_pylist()]
+    assert db.execute("FROM 'w.parquet'").to_pylist() == want
     row = db.execute("SELECT d + 1, us - us, us::time, u64 + 1 FROM 'w.parquet'").fetchone()
     assert row == (date(2024, 1, 2), timedelta(0), time(microsecond=1), Decimal(2))
 

@@ -1,6 +1,6 @@
 """Everyday statements whose standard meaning is easy to miss, on each engine of one-off queries."""
 
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
 import pytest
@@ -118,10 +118,10 @@ def test_a_parquet_file_keeps_microseconds_in_expressions(node, tmp_path):
         }.items():
             assert column(node, f"SELECT {query} FROM '{path}'") == want, (unit, query)
 
-        matches = column(node, f"SELECT created = ? FROM '{path}'", times[0])
+        matches = column(node, f"SELECT created = ? FROM '{path}'", times[0].replace(tzinfo=UTC))
         assert matches == [True, False]
 
-        moved = column(node, f"SELECT created::timestamptz AT TIME ZONE 'Asia/Tokyo' FROM '{path}'")
+        moved = column(node, f"SELECT created AT TIME ZONE 'Asia/Tokyo' FROM '{path}'")
         assert moved == [x + timedelta(hours=9) for x in times]
 
 
