@@ -151,6 +151,7 @@ def workload(tmp_path_factory: pytest.TempPathFactory) -> Workload:
     return folder, states, [in_duckdb(state) for state in states]
 
 
+@pytest.mark.filterwarnings("ignore:ORDER BY without LIMIT has no effect")
 @pytest.mark.parametrize("number", PARAMETERS)
 def test_query_equals_duckdb(number: int, workload: Workload) -> None:
     folder, states, databases = workload
