@@ -46,7 +46,7 @@ class Ingest:
         return [json.loads(line) for line in lines]
 
     def sql(self, query: str) -> list[Row]:
-        return [json.loads(line) for line in self.run("sql", "--json", "-e", query).splitlines()]
+        return [json.loads(line) for line in self.run("shell", "--json", "-c", query).splitlines()]
 
     def assert_has_sample_telemetry(self) -> None:
         """Each SDK sends a span with a log record, a counter and a histogram."""

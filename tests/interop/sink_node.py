@@ -15,7 +15,7 @@ class SinkNode:
         self.node = Nodes.of([Server(home / "data", args)])
 
     def sql(self, script: str) -> None:
-        self.node.run("sql", "--server", "-e", script)
+        self.node.run("shell", "-c", script)
 
     def create(self, declaration: str) -> None:
         self.sql(f"CREATE {declaration} WITH (partitions = 1)")
@@ -54,7 +54,7 @@ class SinkNode:
 
     def expect_shown(self, sink: str, **columns: object) -> None:
         def shown() -> list[dict[str, object]]:
-            lines = self.node.run("sql", "--server", "--json", "-e", "SHOW SINKS").splitlines()
+            lines = self.node.run("shell", "--json", "-c", "SHOW SINKS").splitlines()
             return [{c: r[c] for c in columns} for r in map(json.loads, lines) if r["name"] == sink]
 
         eventually(shown, [columns])

@@ -49,7 +49,7 @@ def connection(name: str, keys: dict[str, str]) -> list[str]:
 
 def queries(nodes: Nodes) -> dict[str, Row]:
     """SHOW QUERIES by name. It is empty while the catalog has no leader."""
-    shown = nodes.run("sql", "--server", "--json", "-e", "SHOW QUERIES", check=False)
+    shown = nodes.run("shell", "--json", "-c", "SHOW QUERIES", check=False)
     return {row["name"]: row for row in map(json.loads, shown.splitlines())}
 
 

@@ -228,3 +228,22 @@ def test_interleaved_aborted_transactions_are_not_read(kafka):
         producer.commit_transaction(60)
     records = read("wellhead", kafka.address, "interleaved", 2, "interleaved")
     assert [value for _, value, _ in records] == [b"committed"] * 2
+
+
+def test_a_connection_queries_temporary_declarations(kafka):
+    """Apache Kafka has no catalog, so nothing else can be declared there."""
+    wellhead = importlib.import_module("wellhead")
+    stock = [(b"tea", b'{"n": 5}', []), (b"jam", b'{"n": 1}', []), (b"tea", b'{"n": 2}', [])]
+    write("confluent_kafka", kafka.address, "declared", stock, "none")
+    with wellhead.connect(kafka.address) as db:
+        db.execute("""
+            CREATE TEMPORARY STREAM changes (item text KEY, n integer) WITH (topic = 'declared');
+            CREATE TEMPORARY VIEW total AS SELECT sum(n) AS n FROM changes""")
+        assert db.execute("SELECT n FROM total").fetchall() == [(8,)]
+        with pytest.warns(wellhead.dbapi.Warning, match="retention"):
+            db.execute("""CREATE TEMPORARY TABLE stock (item text PRIMARY KEY, n integer)
+                WITH (topic = 'declared')""")
+        assert db.execute("SELECT * FROM stock ORDER BY n").fetchall() == [("jam", 1), ("tea", 2)]
+        assert db.execute("SELECT n FROM stock WHERE item = 'tea'").fetchall() == [(2,)]
+        with pytest.raises(wellhead.dbapi.Error, match="TEMPORARY"):
+            db.execute("CREATE STREAM stored (n integer) WITH (topic = 'declared')")

@@ -68,14 +68,13 @@ def test_a_load_and_a_query_are_the_same_at_each_address_of_the_registry(nodes, 
     urls = [registry(node) for node in nodes.all]
     with_logins = ",".join(url.replace("//", "//ann:secret@") for url in urls)
     query = """
-        CREATE STREAM sales WITH (format = 'registry');
-        CREATE STREAM oslo WITH (format = 'json') AS SELECT id FROM sales WHERE city = 'Oslo';
+        CREATE OR REPLACE STREAM sales WITH (format = 'registry');
+        CREATE OR REPLACE STREAM oslo AS SELECT id FROM sales WHERE city = 'Oslo';
         SELECT * FROM oslo"""
     for node, url in zip(nodes.all, [with_logins, urls[1], urls[2]]):
-        replicated = ["-r", url, "--replication-factor", 3, "--timeout", 60]
-        said = at(node, "load", tmp_path / "sales.csv", "--format", "avro", *replicated)
-        assert "secret" not in said
-        at(node, "sql", "-e", query, *replicated)
+        client, avro = ["-r", url, "--timeout", 60], ["--format", "avro"]
+        said = at(node, "load", tmp_path / "sales.csv", *avro, "--replication-factor", 3, *client)
+        assert "secret" not in said + at(node, "shell", "-c", query, *client)
     assert len(at(nodes.all[0], "consume", "sales", "-e", "-r", urls[0]).splitlines()) == 3
     assert at(nodes.all[0], "consume", "oslo", "-e").split() == ['{"id":1}', '{"id":3}']
     for topic in ["sales", "oslo"]:
@@ -105,11 +104,12 @@ def test_an_admin_call_leaves_a_node_that_hangs(tmp_path, call):
 
 def test_the_scan_cache_is_validated_by_each_leader_and_survives_a_failover(tmp_path, monkeypatch):
     cache = tmp_path / "cache"
+    monkeypatch.setenv("WELLHEAD_SQL_CACHE", "on")
     monkeypatch.setenv("WELLHEAD_SQL_CACHE_DIR", str(cache))
-    query = "CREATE STREAM t (n int); SELECT sum(n) AS n FROM t"
+    query = "CREATE TEMPORARY STREAM t (n int); SELECT sum(n) AS n FROM t"
 
     def total():
-        output = nodes.run("--json", "sql", "--cache", "on", "-e", query)
+        output = nodes.run("shell", "--json", "-c", query)
         return json.loads(output.splitlines()[-1])["n"]
 
     def files():

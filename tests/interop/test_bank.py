@@ -81,20 +81,20 @@ class Teller(threading.Thread):
 
 
 class Reader(threading.Thread):
-    """Sums the balances of pull queries."""
+    """Sums the balances that each query returns."""
 
     def __init__(self, servers):
         super().__init__(daemon=True)
         self.servers, self.totals, self.stopped = servers, Counter(), threading.Event()
 
     def run(self):
-        with wellhead.QueryClient(self.servers) as client:
+        with wellhead.connect(self.servers) as db:
             while not self.stopped.wait(0.02):
                 try:
-                    rows = client.find("balances")
-                except wellhead.KafkaException:
+                    rows = db.execute("SELECT balance FROM balances").fetchall()
+                except wellhead.dbapi.OperationalError:
                     continue
-                self.totals[sum(int(row["balance"]) for row in rows)] += 1
+                self.totals[sum(balance for (balance,) in rows)] += 1
 
 
 @pytest.mark.slow

@@ -9,11 +9,6 @@ from confluent_kafka.admin import AdminClient
 from conftest import REPO, WELLHEAD
 
 VECTORS = REPO / "core/formats/vectors/debezium"
-FRONT_ENDS = {
-    "connection": ["shell", "-c"],
-    "stored": ["sql", "--server", "-e"],
-    "local": ["sql", "-e"],
-}
 
 
 def events(table):
@@ -28,13 +23,13 @@ def produce(server, topic, records):
     producer.close()
 
 
-def run(server, script, front_end="connection"):
-    command = [WELLHEAD, "-b", server.address, "--json", *FRONT_ENDS[front_end], script]
+def run(server, script):
+    command = [WELLHEAD, "-b", server.address, "--json", "shell", "-c", script]
     return subprocess.run(command, capture_output=True, text=True, timeout=120)
 
 
-def rows(server, script, front_end="connection"):
-    done = run(server, script, front_end)
+def rows(server, script):
+    done = run(server, script)
     assert done.returncode == 0, done.stderr
     return [json.loads(line) for line in done.stdout.splitlines()]
 
@@ -70,11 +65,11 @@ def test_every_type_is_inferred_and_readable(server):
     assert values["spot"]["x"] == 1.5
 
 
-@pytest.mark.parametrize("front_end", FRONT_ENDS)
-def test_an_inferred_key_applies_updates_and_deletes(server, front_end):
+@pytest.mark.parametrize("kind", ["TABLE", "TEMPORARY TABLE"])
+def test_an_inferred_key_applies_updates_and_deletes(server, kind):
     produce(server, "db.orders", events("orders")[:-1])
-    script = declare("orders", "db.orders") + "SELECT id, price FROM orders ORDER BY id"
-    assert rows(server, script, front_end) == [{"id": 1, "price": 20.5}, {"id": 4, "price": 100}]
+    script = declare("orders", "db.orders", kind) + "SELECT id, price FROM orders ORDER BY id"
+    assert rows(server, script) == [{"id": 1, "price": 20.5}, {"id": 4, "price": 100}]
 
 
 def test_a_repeated_declaration_adds_the_columns_of_the_newest_event(server):
@@ -115,15 +110,14 @@ def test_each_new_reader_is_warned_of_a_topic_that_has_lost_records(server):
     admin = AdminClient({"bootstrap.servers": server.address})
     [deleted] = admin.delete_records([TopicPartition("db.orders", 0, 2)]).values()
     deleted.result()
-    for front_end, script in [
-        ("connection", count),
-        ("connection", "SELECT price FROM orders WHERE id = 1"),
-        ("connection", f"CREATE MATERIALIZED VIEW total AS {count}"),
-        ("connection", declare("again", "db.orders")),
-        ("stored", count),
-        ("local", declare("mine", "db.orders")),
+    for script in [
+        count,
+        "SELECT price FROM orders WHERE id = 1",
+        f"CREATE MATERIALIZED VIEW total AS {count}",
+        declare("again", "db.orders"),
+        declare("mine", "db.orders", "TEMPORARY TABLE"),
     ]:
-        done = run(server, script, front_end)
+        done = run(server, script)
         assert done.returncode == 0 and "before offset 2, so a new reader" in done.stderr, script
 
     stream = declare("changes", "db.orders", "STREAM") + "SELECT count(*) FROM changes"

@@ -272,7 +272,6 @@ def test_the_editor_is_a_connection(tab: Tab, node: Node) -> None:
         tab.press("Apply to cluster", "Apply")
 
     tab.open(node.url, "sql")
-    expect(tab.field("Dialect")).to_have_value("postgres")
     tab.run('CREATE TABLE "user" (name text PRIMARY KEY, seen timestamptz)')
     expect(tab.page.get_by_role("alert")).to_contain_text('use "Apply to cluster"')
     apply("""CREATE TABLE "user" (name text PRIMARY KEY, seen timestamptz);
@@ -298,7 +297,6 @@ SELECT * FROM "user" ORDER BY name""")
     tab.fill({"Statements": 'CREATE MATERIALIZED VIEW names AS SELECT name FROM "user"'})
     tab.press("Review", "Apply")
     tab.follow("names")
-    tab.sees("Dialect postgres")
     tab.press("Pause", "Pause")
     expect(tab.stat("State")).to_have_text("Paused")
     tab.follow("SQL")
@@ -309,10 +307,8 @@ SELECT * FROM "user" ORDER BY name""")
     tab.fill({"SQL": "SELECT ARRAY[10, 20][1]"})
     tab.press("Run")
     expect(tab.rows("Result")).to_have_text(["10"])
-    tab.field("Dialect").select_option("classic")
     tab.follow("Topics", "SQL")
-    tab.press("Run")
-    expect(tab.rows("Result")).to_have_text(["20"])
+    expect(tab.field("SQL")).to_have_value("SELECT ARRAY[10, 20][1]")
 
 
 @pytest.mark.parametrize("kind", ["date", "timestamp", "timestamptz"])
@@ -366,12 +362,12 @@ def test_retention_is_chosen_and_listed(tab: Tab, node: Node) -> None:
 def test_stored_queries(tab, node, flights):
     tab.open(node.url, "queries")
     tab.press("Create query")
-    script = """CREATE STREAM departures (origin string, dep_delay int, time_hour timestamp)
+    script = """CREATE STREAM departures (origin text, dep_delay int, time_hour timestamptz)
   WITH (topic = 'flights', timestamp = 'time_hour', grace = '2 days');
 CREATE STREAM delayed AS SELECT * FROM departures WHERE dep_delay > 60;
-CREATE TABLE hourly AS SELECT origin, count(*) AS n FROM departures GROUP BY origin, TUMBLE('1h')"""
+CREATE MATERIALIZED VIEW hourly AS
+  SELECT origin, count(*) AS n FROM departures GROUP BY origin, TUMBLE('1h')"""
     tab.fill({"Statements": script})
-    tab.field("Dialect").select_option("classic")
     tab.press("Review", "Apply")
     graph = tab.page.get_by_role("figure", name="Data flow")
     expect(graph.get_by_role("link")).to_have_count(5)
@@ -380,7 +376,6 @@ CREATE TABLE hourly AS SELECT origin, count(*) AS n FROM departures GROUP BY ori
     tab.follow("hourly")
     tab.press("Pause", "Pause")
     expect(tab.stat("State")).to_have_text("Paused")
-    tab.sees("Dialect classic")
     tab.shot("query")
     tab.press("Resume", "Resume")
     expect(tab.stat("State")).to_have_text("Running")
@@ -392,13 +387,13 @@ CREATE TABLE hourly AS SELECT origin, count(*) AS n FROM departures GROUP BY ori
 
     tab.open(node.url, "sql", show="chart")
     tab.page.reload()
-    tab.field("Dialect").select_option("classic")
-    tab.run(
-        "SELECT origin, count(*) AS flights\nFROM departures\nGROUP BY origin, TUMBLE('1 hour')\nEMIT CHANGES"
-    )
+    tab.run("""SELECT window_start, origin, count(*) AS flights
+FROM departures
+GROUP BY origin, TUMBLE('1 hour')
+EMIT CHANGES""")
     expect(tab.page.get_by_role("figure")).to_contain_text(re.compile("EWR.*JFK.*LGA"))
     tab.shot("lines")
-    tab.fill({"SQL": "DROP TABLE hourly DELETE TOPIC; DROP STREAM delayed; DROP STREAM departures"})
+    tab.fill({"SQL": "DROP STREAM departures CASCADE"})
     tab.press("Apply to cluster")
     expect(tab.dialog).to_contain_text("permanently")
     tab.press("Apply")
@@ -476,10 +471,8 @@ def test_a_topic_from_creation_to_deletion(tab, node):
     tab.sees("Every config has its default value")
 
     tab.follow("SQL")
-    tab.field("Dialect").select_option("classic")
-    tab.run(
-        "CREATE STREAM constructor (item string); SELECT item, count(*) FROM constructor GROUP BY item EMIT CHANGES"
-    )
+    tab.run("""CREATE TEMPORARY STREAM constructor (item text);
+SELECT item, count(*) FROM constructor GROUP BY item EMIT CHANGES""")
     expect(tab.rows("Result")).to_have_text(["tea1"])
     produce(node, "constructor", [{"value": '{"item": "tea"}'}])
     expect(tab.rows("Result")).to_have_text(["tea2"])
@@ -713,8 +706,8 @@ def test_a_user_without_permission(tab, tmp_path, request):
     expect(tab.rows("Cost of a failure")).to_contain_text(["No broker would remain"])
     tab.shot("unknown")
     tab.follow("SQL")
-    tab.field("Dialect").select_option("classic")
-    tab.run("CREATE STREAM secret (line string) WITH (format = 'text'); SELECT * FROM secret")
+    tab.run("""CREATE TEMPORARY STREAM secret (line text) WITH (format = 'text');
+SELECT * FROM secret""")
     tab.sees("Permission denied")
     tab.follow("Users and ACLs")
     expect(tab.page.get_by_role("alert")).to_contain_text(["Permission denied"] * 2)

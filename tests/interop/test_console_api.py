@@ -11,8 +11,9 @@ from conftest import until
 from console import Api, Node, Refused, commit, produce, standalone
 
 WRITES = """topic/create topic/config topic/partitions topic/delete record/produce group/reset
-    queue/redrive sql/apply sql/execute topic/empty record/resend group/delete""".split()
-DECLARE = "CREATE STREAM numbers (n int);"
+    queue/redrive sql/execute query/pause query/resume topic/empty record/resend
+    group/delete""".split()
+DECLARE = "CREATE TEMPORARY STREAM numbers (n int);"
 
 
 @pytest.fixture(scope="module")
@@ -310,11 +311,11 @@ def test_sql_opens_no_files_or_urls(node, api, tmp_path):
         ("run", f"DESCRIBE '{file}'"),
         ("run", f"EXPLAIN SELECT (SELECT max(n) FROM read_csv('{file}'))"),
         ("download", f"COPY (SELECT 2) TO '{file}'"),
-        ("run", f"CREATE STREAM s {options}"),
+        ("run", f"CREATE TEMPORARY STREAM s {options}"),
         ("run", f"EXPLAIN CREATE STREAM s {options}"),
         ("run", f"EXPLAIN SCRIPT SHOW SINKS; CREATE STREAM s {options}"),
-        ("apply", f"CREATE OR REPLACE STREAM s {options}"),
-        ("run", f"CREATE STREAM s WITH (format = 'avro', registry = '{node.registry}')"),
+        ("execute", f"CREATE OR REPLACE STREAM s {options}"),
+        ("run", f"CREATE TEMPORARY STREAM s WITH (format = 'avro', registry = '{node.registry}')"),
     ]:
         with pytest.raises(Refused, match="opens no files"):
             api(f"sql/{route}", sql=sql)
@@ -324,7 +325,8 @@ def test_sql_opens_no_files_or_urls(node, api, tmp_path):
 def test_a_declared_table_reports_its_retention_and_leaves_it(api):
     api("topic/create", name="accounts", partitions=1, configs=[])
     for query in ("", "SELECT * FROM accounts"):
-        result = api("sql/run", sql=f"CREATE TABLE accounts (k string KEY, n int); {query}")
+        sql = f"CREATE TEMPORARY TABLE accounts (k text PRIMARY KEY, n int); {query}"
+        result = api("sql/run", sql=sql)
         assert "accounts has retention.ms=604800000, which deletes" in result["warnings"][0]
 
 
@@ -336,9 +338,9 @@ def test_the_grid_is_bounded_and_downloads_are_complete(api):
     grid = api("sql/run", sql=sql)
     assert (len(grid["rows"]), grid["truncated"], len(download(sql))) == (10_000, True, 12_001)
     assert download(f"{DECLARE} SELECT count(*) AS n FROM numbers EMIT CHANGES") == ["n", "2000"]
-    assert download("SELECT '=1+1' AS a, [1, 2] AS b") == ["a,b", '\'=1+1,"[1,2]"']
+    assert download("SELECT '=1+1' AS a, ARRAY[1, 2] AS b") == ["a,b", '\'=1+1,"[1,2]"']
     for emit in ("", "EMIT CHANGES"):
-        unreadable = f"CREATE STREAM numbers (user int); SELECT * FROM numbers {emit}"
+        unreadable = f'CREATE TEMPORARY STREAM numbers ("user" int); SELECT * FROM numbers {emit}'
         assert "2000" in api("sql/download", sql=unreadable)["warnings"][0].replace(",", "")
     windows = "TABLE(TUMBLE(TABLE numbers, DESCRIPTOR(_timestamp), INTERVAL '1' DAY))"
     assert api("sql/run", sql=f"{DECLARE} SELECT count(*) FROM {windows}")["rows"] == [["2000"]]
@@ -356,7 +358,7 @@ def test_each_session_has_its_own_acls_over_tls(tmp_path, request):
     tls = ssl.create_default_context(cafile=ca)
     root, ann = (Api(node.url, tls).sign_in(user, f"{user}-password") for user in ("root", "ann"))
 
-    sql = "CREATE STREAM orders WITH (format = 'registry'); SELECT n FROM orders"
+    sql = "CREATE TEMPORARY STREAM orders WITH (format = 'registry'); SELECT n FROM orders"
     assert numbers(root.search("orders")) == [7] and root("sql/run", sql=sql)["rows"] == [["7"]]
     # Ann may not read schemas, although another session has cached this one.
     assert ann.search("orders")[0]["value"]["format"] == "hex"
@@ -431,7 +433,7 @@ def test_apache_kafka(kafka):
         assert api("topics/stats")["topics"]["browsed"]["bytes"] > 0
         configs = api("configs", topic="browsed")["configs"]
         assert [c["name"] for c in configs if c["source"] == "topic"] == ["retention.ms"]
-        sql = "CREATE STREAM browsed (n int); SELECT sum(n) FROM browsed"
+        sql = "CREATE TEMPORARY STREAM browsed (n int); SELECT sum(n) FROM browsed"
         assert api("sql/run", sql=sql)["rows"] == [["4"]]
         for view in "cluster cluster/failures queues queries transactions users acls".split():
             assert api(view)["warnings"] == [], view

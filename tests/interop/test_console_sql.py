@@ -1,4 +1,4 @@
-"""The console's SQL routes on a connection: the dialect postgres, changes, and their guards."""
+"""The console's SQL routes on a connection: queries, changes, and their guards."""
 
 import datetime
 import io
@@ -35,37 +35,41 @@ def api(node: Node) -> Api:
     return Api(node.url)
 
 
-def postgres(api: Api, route: str, sql: str, **args: Any) -> Any:
-    return api(f"sql/{route}", sql=sql, dialect="postgres", **args)
+def send(api: Api, route: str, sql: str, **args: Any) -> Any:
+    return api(f"sql/{route}", sql=sql, **args)
 
 
 def stock(api: Api, table: str) -> Any:
-    return postgres(api, "run", f"SELECT * FROM {table} ORDER BY item")["rows"]
+    return send(api, "run", f"SELECT * FROM {table} ORDER BY item")["rows"]
 
 
-def test_a_request_is_classic_unless_it_names_a_dialect(api: Api) -> None:
-    sql = "SELECT ARRAY[10, 20][1] AS element, TIMESTAMP '2024-01-31 12:00:00' AS at"
-    classic = api("sql/run", sql=sql)
-    assert classic["rows"] == [["20", "1706702400000"]]
-    assert [column["type"] for column in classic["columns"]] == ["int", "timestamp"]
-    assert postgres(api, "run", sql)["rows"] == [["10", "2024-01-31T12:00:00.000000"]]
-    assert postgres(api, "run", f"SET dialect = classic; {sql}") == classic
-    assert api("sql/download", sql=sql)["file"].splitlines()[1].startswith(b"20,")
+def test_a_query_has_the_values_of_postgres(api: Api) -> None:
+    sql = "SELECT (ARRAY[10, 20])[1] AS element, TIMESTAMP '2024-01-31 12:00:00' AS at"
+    assert send(api, "run", sql)["rows"] == [["10", "2024-01-31T12:00:00.000000"]]
+    assert send(api, "download", sql)["file"].splitlines()[1].startswith(b"10,")
 
     zoned = "SET TIME ZONE 'Europe/Oslo'; SELECT extract(hour FROM ?::timestamptz)::int"
-    assert postgres(api, "run", zoned, params=["2024-01-31 12:00Z"])["rows"] == [["13"]]
+    assert send(api, "run", zoned, params=["2024-01-31 12:00Z"])["rows"] == [["13"]]
     with pytest.raises(Refused, match="^400 .*division by zero"):
-        postgres(api, "run", "SELECT 1 / n FROM (VALUES (0)) AS t (n)")
-    with pytest.raises(Refused, match="^400 invalid request: unknown variant `mysql`"):
-        api("sql/run", sql=sql, dialect="mysql")
-    with pytest.raises(Refused, match="^400 sql/apply has only the dialect classic"):
-        postgres(api, "apply", "DROP TABLE absent")
-    create = "CREATE STREAM released (n int) WITH (partitions = 1)"
-    assert api("sql/apply", sql=create)["messages"] == ["Created stream released"]
+        send(api, "run", "SELECT 1 / n FROM (VALUES (0)) AS t (n)")
+
+
+def test_a_read_only_console_has_temporary_declarations_for_one_script(node: Node) -> None:
+    produce(node, "readings", [{"value": json.dumps({"celsius": n})} for n in (20, 22)])
+    declare = "CREATE TEMPORARY STREAM mine (celsius integer) WITH (topic = 'readings')"
+    query = "SELECT sum(celsius) FROM mine"
+    with standalone(node.address) as url:
+        reader = Api(url)
+        assert send(reader, "run", f"{declare}; {query}")["rows"] == [["42"]]
+        assert "last for one script" in send(reader, "run", declare)["message"]
+        with pytest.raises(Refused, match="^400 .*no stream or table.*mine"):
+            send(reader, "run", query)
+        with pytest.raises(Refused, match="^400 .*read-only. CREATE TEMPORARY declares"):
+            send(reader, "run", f"{declare.replace('TEMPORARY ', '')}; {query}")
 
 
 def test_changes_and_their_results(api: Api) -> None:
-    result = postgres(
+    result = send(
         api,
         "execute",
         f"""{STOCK.format("stock")};
@@ -75,28 +79,28 @@ def test_changes_and_their_results(api: Api) -> None:
     )
     assert result["rows"] == [["tea", "1"]]
     assert result["applied"][1::2] == ["2 rows into stock", "1 row updated in stock"]
-    assert postgres(api, "run", "SELECT n FROM stock WHERE item = 'tea'")["rows"] == [["1"]]
-    deleted = postgres(api, "execute", "DELETE FROM stock WHERE n > 5 RETURNING item")
+    assert send(api, "run", "SELECT n FROM stock WHERE item = 'tea'")["rows"] == [["1"]]
+    deleted = send(api, "execute", "DELETE FROM stock WHERE n > 5 RETURNING item")
     assert deleted["rows"] == [["cake"]]
 
     with pytest.raises(Refused, match=r"two rows with the key \(tea\).*\nApplied: 1 row into"):
-        postgres(
+        send(
             api,
             "execute",
             "; ".join(f"INSERT INTO stock VALUES ('{i}', 2)" for i in ("jam", "tea")),
         )
     with pytest.raises(Refused, match="^400 .*a query must be last"):
-        postgres(api, "execute", "TRUNCATE stock; SELECT 1; SELECT 2")
+        send(api, "execute", "TRUNCATE stock; SELECT 1; SELECT 2")
     assert stock(api, "stock") == [["jam", "2"], ["tea", "1"]]
 
     live = "SELECT sum(n) AS n FROM stock EMIT CHANGES"
-    assert postgres(api, "download", live)["file"] == b"n\n3\n"
-    with api.open("sql/run", {"sql": live, "dialect": "postgres"}) as response:
+    assert send(api, "download", live)["file"] == b"n\n3\n"
+    with api.open("sql/run", {"sql": live}) as response:
         until(lambda: json.loads(response.readline())["rows"] == [["3"]])
-        postgres(api, "execute", "UPDATE stock SET n = 10")
+        send(api, "execute", "UPDATE stock SET n = 10")
         until(lambda: json.loads(response.readline())["rows"] == [["20"]])
 
-    postgres(api, "execute", "PAUSE scarce")
+    send(api, "execute", "PAUSE scarce")
     with pytest.raises(Refused, match="the result would be out of date"):
         stock(api, "scarce")
 
@@ -104,7 +108,7 @@ def test_changes_and_their_results(api: Api) -> None:
 def test_only_the_writing_route_of_a_writable_console_changes_anything(
     node: Node, api: Api
 ) -> None:
-    postgres(api, "execute", STOCK.format("kept"))
+    send(api, "execute", STOCK.format("kept"))
     catalog = api("sql/catalog")
     changes = [
         "INSERT INTO kept VALUES ('jam', 1) RETURNING *",
@@ -123,17 +127,15 @@ def test_only_the_writing_route_of_a_writable_console_changes_anything(
     with standalone(node.address) as url:
         reader = Api(url)
         for change in changes:
-            scripts = [change, f"{change}; SELECT 1", f"SET dialect = postgres; {change}"]
+            scripts = [change, f"{change}; SELECT 1", f"SET TIME ZONE 'UTC'; {change}"]
             for sql in scripts:
                 with pytest.raises(Refused, match="^403 this console is read-only"):
-                    postgres(reader, "execute", sql)
+                    send(reader, "execute", sql)
                 for route in ("run", "download"):
                     with pytest.raises(Refused, match="^400 .*this console is read-only"):
-                        postgres(reader, route, sql)
+                        send(reader, route, sql)
                     with pytest.raises(Refused, match='^400 .*use "Apply to cluster"'):
-                        postgres(api, route, sql)
-        with pytest.raises(Refused, match="^400 .*this console is read-only"):
-            postgres(reader, "run", "UPDATE kept SET n = 0; SET dialect = classic; SELECT 1")
+                        send(api, route, sql)
         with pytest.raises(Refused, match="^400 .*this console is read-only"):
             reader("sql/run", sql="DELETE FROM kept USING DIALECT postgres")
         for sql, why in [
@@ -143,15 +145,15 @@ def test_only_the_writing_route_of_a_writable_console_changes_anything(
             ("SELECT * INTO other FROM kept", "INTO is not supported"),
         ]:
             with pytest.raises(Refused, match=f"^400 .*{why}"):
-                postgres(reader, "run", sql)
-        report = postgres(reader, "run", "EXPLAIN SCRIPT DELETE FROM kept; DROP TABLE kept")
+                send(reader, "run", sql)
+        report = send(reader, "run", "EXPLAIN SCRIPT DELETE FROM kept; DROP TABLE kept")
         assert report["message"].startswith("Dry run")
         assert stock(reader, "kept") == STOCKED
     assert api("sql/catalog") == catalog
 
 
 def test_no_statement_opens_a_file_or_url(node: Node, api: Api) -> None:
-    postgres(api, "execute", STOCK.format("target"))
+    send(api, "execute", STOCK.format("target"))
     file = node.data.parent / PRIVATE
     sources = [f"'{file}'", f"'{PRIVATE}'", f'"{PRIVATE}"', "'*.csv'", f"read_csv('{file}')"]
     for source in [*sources, f"'{node.registry}/subjects'"]:
@@ -166,7 +168,7 @@ def test_no_statement_opens_a_file_or_url(node: Node, api: Api) -> None:
             ("execute", f"DELETE FROM target WHERE EXISTS (SELECT 1 FROM {source})"),
         ]:
             with pytest.raises(Refused, match="^400 .*opens no files"):
-                postgres(api, route, sql)
+                send(api, route, sql)
         for sql, why in [
             (f"INSERT INTO target VALUES ('jam', (SELECT max(n) FROM {source}))", "a constant"),
             (f"DELETE FROM target RETURNING (SELECT max(n) FROM {source})", "only allowed in"),
@@ -174,46 +176,43 @@ def test_no_statement_opens_a_file_or_url(node: Node, api: Api) -> None:
             (f"CREATE MATERIALIZED VIEW copied AS SELECT * FROM {source}", "no stream or table"),
         ]:
             with pytest.raises(Refused, match=f"^400 .*{why}"):
-                postgres(api, "execute", sql)
+                send(api, "execute", sql)
     options = f"WITH (format = 'avro', schema_file = '{file}')"
     for sql in [
         f"COPY (SELECT 2) TO '{file}'",
         f"CREATE TABLE copied (n integer) {options}",
-        f"SET dialect = classic; CREATE STREAM copied {options}",
+        f"CREATE TEMPORARY STREAM copied {options}",
         f"EXPLAIN SCRIPT CREATE STREAM copied {options}",
         f"CREATE STREAM copied WITH (format = 'avro', registry = '{node.registry}')",
     ]:
         with pytest.raises(Refused, match="^400 .*opens no files"):
-            postgres(api, "execute", sql)
+            send(api, "execute", sql)
     assert stock(api, "target") == STOCKED and file.read_text() == "item,n\nsecret,1\n"
 
     # A topic hides the file of its name, which it would not in a shell.
     produce(node, PRIVATE, [{"value": '{"item": "public", "n": 2}'}])
     for name in (f'"{PRIVATE}"', f"'{PRIVATE}'"):
         copy = f"INSERT INTO target SELECT * FROM {name} RETURNING item"
-        assert postgres(api, "execute", f"TRUNCATE target; {copy}")["rows"] == [["public"]]
+        assert send(api, "execute", f"TRUNCATE target; {copy}")["rows"] == [["public"]]
 
 
 def test_a_change_has_the_limits_of_a_query(node: Node, api: Api) -> None:
     produce(node, "wide", [{"value": json.dumps({"n": n, "pad": "x" * 1000})} for n in range(600)])
-    postgres(api, "execute", "CREATE TABLE pads (pad text)")
+    send(api, "execute", "CREATE TABLE pads (pad text)")
     with pytest.raises(Refused, match="^400 .*exceed the memory limit of 256 MiB"):
-        postgres(api, "execute", "INSERT INTO pads SELECT a.pad FROM wide a, wide b")
-    grid = postgres(api, "execute", "SELECT a.n FROM wide a, wide b")
+        send(api, "execute", "INSERT INTO pads SELECT a.pad FROM wide a, wide b")
+    grid = send(api, "execute", "SELECT a.n FROM wide a, wide b")
     assert (len(grid["rows"]), grid["truncated"]) == (10_000, True)
 
     # Each would take days. One more starts only if a cancelled one has freed its slot.
     count = """SELECT max(a.n + b.n + c.n + d.n + e.n)::text
         FROM wide a, wide b, wide c, wide d, wide e"""
-    endless = {
-        "sql": f"INSERT INTO pads {count}; INSERT INTO pads VALUES ('next')",
-        "dialect": "postgres",
-    }
+    endless = {"sql": f"INSERT INTO pads {count}; INSERT INTO pads VALUES ('next')"}
     for _ in range(9):
         with api.open("sql/execute", endless, Prefer="respond-async") as response:
             assert response.status == 202
             api("scan/cancel", id=response.headers["X-Wellhead-Scan"])
-    assert postgres(api, "run", "SELECT count(*) FROM pads")["rows"] == [["0"]]
+    assert send(api, "run", "SELECT count(*) FROM pads")["rows"] == [["0"]]
 
 
 def test_a_change_has_the_permissions_of_its_user(
@@ -224,15 +223,15 @@ def test_a_change_has_the_permissions_of_its_user(
     node.run("user", "add", "root", "--admin", stdin="root-password")
     node.run("user", "add", "ann", stdin="ann-password")
     root, ann = (Api(node.url).sign_in(user, f"{user}-password") for user in ("root", "ann"))
-    postgres(root, "execute", "; ".join(map(STOCK.format, ("readable", "listed", "own"))))
+    send(root, "execute", "; ".join(map(STOCK.format, ("readable", "listed", "own"))))
     for grant in ("read readable", "describe listed", "read own", "write own"):
         node.run("acl", "grant", "ann", *grant.split())
 
     copy = "INSERT INTO own SELECT item || 's', n FROM"
-    assert postgres(ann, "execute", f"{copy} readable")["applied"] == ["2 rows into own"]
+    assert send(ann, "execute", f"{copy} readable")["applied"] == ["2 rows into own"]
     for sql in [f"{copy} listed", "SELECT * FROM listed WHERE item = 'tea'"]:
         with pytest.raises(Refused, match="^403 .*Read permission on the topic listed"):
-            postgres(ann, "execute", sql)
+            send(ann, "execute", sql)
     for sql in [
         "INSERT INTO readable VALUES ('jam', 1)",
         "UPDATE readable SET n = 0",
@@ -240,7 +239,7 @@ def test_a_change_has_the_permissions_of_its_user(
         "DROP TABLE readable",
     ]:
         with pytest.raises(Refused, match="^403"):
-            postgres(ann, "execute", sql)
+            send(ann, "execute", sql)
     assert stock(root, "readable") == stock(root, "listed") == STOCKED
 
 
@@ -262,7 +261,7 @@ def test_csv_is_safe_in_a_spreadsheet_of_any_locale(node: Node, api: Api) -> Non
 def test_parquet_has_the_dates_and_times_of_postgres(api: Api) -> None:
     at = "'2024-01-31 12:00:00.000001'"
     sql = f"SELECT DATE '2024-01-31' AS day, TIMESTAMP {at} AS local, TIMESTAMPTZ {at} AS instant"
-    file = postgres(api, "download", sql, format="parquet")["file"]
+    file = send(api, "download", sql, format="parquet")["file"]
     local = datetime.datetime(2024, 1, 31, 12, 0, 0, 1)
     assert pyarrow.parquet.read_table(io.BytesIO(file)).to_pylist() == [
         {

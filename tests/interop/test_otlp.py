@@ -5,6 +5,7 @@ import random
 import re
 import time
 from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -62,6 +63,15 @@ def first_field(payload: bytes) -> bytes:
     return bytes([0x0A, size & 127 | 128, size >> 7 & 127 | 128, size >> 14]) + payload
 
 
+def as_record(row: Row) -> Row:
+    """A record omits nulls, and has its times in milliseconds."""
+    record = {name: value for name, value in row.items() if value is not None}
+    for name in record.keys() & {"time", "start_time", "end_time", "observed_time"}:
+        since_epoch = datetime.fromisoformat(record[name]) - datetime.fromtimestamp(0, UTC)
+        record[name] = since_epoch / timedelta(milliseconds=1)
+    return record
+
+
 @pytest.mark.parametrize("noun", SIGNALS)
 def test_random_requests_equal_their_decoding_in_python(node: Ingest, noun: str) -> None:
     (path, message), topic = SIGNALS[noun], f"otel_{noun}"
@@ -79,7 +89,7 @@ def test_random_requests_equal_their_decoding_in_python(node: Ingest, noun: str)
 
     records = node.records(topic)
     selected = node.sql(f"SELECT * FROM {topic} ORDER BY _offset")
-    assert [{k: v for k, v in row.items() if v is not None} for row in selected] == records
+    assert list(map(as_record, selected)) == records
     assert node.sql(f"DESCRIBE {topic}") == schema, "no record widens the stored schema"
     assert set(selected[0]) == {name for record in records for name in record}
     assert [name for name in selected[0] if f"`{name}`" not in PAGE] == []
@@ -237,7 +247,7 @@ def test_a_rejected_request_gets_a_status_and_writes_nothing(node: Ingest) -> No
 
 def test_continuous_queries_use_the_event_time(node: Ingest) -> None:
     node.post("/v1/logs", logs([{"time_unix_nano": 10**18}, {"observed_time_unix_nano": 10**17}]))
-    node.run("sql", "-e", "CREATE STREAM copied AS SELECT body FROM otel_logs")
+    node.sql("CREATE STREAM copied AS SELECT body FROM otel_logs; SELECT count(*) FROM copied")
     times = node.run("consume", "copied", "-o", "beginning", "-e", "-f", "%T\n")
     assert [int(ms) for ms in times.split()] == [10**12, 10**11]
 

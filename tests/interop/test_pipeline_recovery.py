@@ -15,7 +15,7 @@ SINK = "CREATE SINK s FROM t WITH (connection = 'lake', commit_interval = '50 ms
 
 
 def sql(nodes: Nodes, script: str) -> str:
-    return nodes.run("sql", "--server", "--json", "-e", script)
+    return nodes.run("shell", "--json", "-c", script)
 
 
 def insert(nodes: Nodes, numbers: Iterable[int]) -> None:
@@ -74,7 +74,7 @@ def test_a_query_leaves_a_frozen_node_and_counts_each_record_once(tmp_path: Path
     with cluster(tmp_path, 3) as nodes:
         nodes.together()
         sql(nodes, "CREATE STREAM t (n int) WITH (partitions = 3)")
-        sql(nodes, "CREATE TABLE total AS SELECT sum(n) AS n FROM t")
+        sql(nodes, "CREATE MATERIALIZED VIEW total AS SELECT sum(n) AS n FROM t")
         insert(nodes, [1, 2])
         eventually(lambda: nodes.status().get("behind"), 0)
         frozen = nodes.all[queries(nodes)["total"]["node"] - 1]

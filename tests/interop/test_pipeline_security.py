@@ -17,7 +17,7 @@ from joserfc.jwk import RSAKey
 from test_tls_certificates import CA, issue
 from test_tokens import Provider
 
-SCRIPT = "CREATE STREAM t (n int); CREATE TABLE total AS SELECT sum(n) AS n FROM t"
+SCRIPT = "CREATE STREAM t (n int); CREATE MATERIALIZED VIEW total AS SELECT sum(n) AS n FROM t"
 
 
 class Node:
@@ -38,7 +38,7 @@ class Node:
         return done.stdout
 
     def sql(self, script: str, *options: str) -> str:
-        return self.run("sql", "--server", "--json", "-e", script, *options)
+        return self.run("shell", "--json", "-c", script, *options)
 
     def post(self, certificate: str = "", token: str = "") -> int:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)

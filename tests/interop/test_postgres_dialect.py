@@ -1,7 +1,6 @@
 """The dialect `postgres` gives the values of a real PostgreSQL, or refuses the statement."""
 
 import os
-import sys
 
 import psycopg
 import pytest
@@ -10,6 +9,7 @@ from postgres_oracle import is_ordered, run, same_rows, statements
 from sink_targets import USER, Postgres
 
 import wellhead
+from wellhead._wellhead import _use_datafusion
 
 SEED = int(os.environ.get("WELLHEAD_DIALECT_SEED", "1"))
 QUERIES = statements("queries.sql")
@@ -45,9 +45,11 @@ ENGINES = pytest.mark.parametrize("engine", ["datafusion", "streams"], indirect=
 
 
 @pytest.fixture
-def engine(request, monkeypatch):
-    if request.param == "streams":
-        monkeypatch.setitem(sys.modules, "wellhead._executor", None)
+def engine(request):
+    """A connection keeps the engine of its first query."""
+    assert _use_datafusion(request.param == "datafusion"), "the module must have DataFusion"
+    yield
+    _use_datafusion(True)
 
 
 class Tally:
@@ -73,7 +75,7 @@ class Tally:
 
 
 @ENGINES
-def test_everyday_queries(both, engine):
+def test_everyday_queries(engine, both):
     oracle, db = both
     tally = Tally()
     for query in QUERIES:
@@ -125,7 +127,7 @@ def test_everyday_queries_as_views_of_changing_tables(both):
     ],
     indirect=["engine"],
 )
-def test_drawn_expressions(both, engine, depth, zone):
+def test_drawn_expressions(engine, both, depth, zone):
     oracle, db = both
     for connection in both:
         connection.execute(f"SET TIME ZONE '{zone}'")
@@ -161,7 +163,7 @@ def test_drawn_expressions_as_views(both):
 
 
 @ENGINES
-def test_changes(both, engine):
+def test_changes(engine, both):
     oracle, db = both
     for statement in statements("changes.sql"):
         expected, found = run(oracle, statement), run(db, statement)
@@ -176,7 +178,7 @@ def test_changes(both, engine):
 
 @pytest.mark.slow
 @ENGINES
-def test_the_listener_describes_and_sends_what_a_connection_returns(both, engine, tmp_path):
+def test_the_listener_describes_and_sends_what_a_connection_returns(engine, both, tmp_path):
     oracle, db = both
     queries = QUERIES + [f"SELECT id, {e} FROM t" for e in each_form(SEED, 0)]
     config = {"wellhead.postgres.listeners": "127.0.0.1:0"}

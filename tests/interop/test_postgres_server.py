@@ -338,6 +338,20 @@ def test_statements_of_the_engine_itself(db):
         db.execute("SELECT * FROM sales EMIT CHANGES")
 
 
+def test_a_temporary_declaration_belongs_to_its_session(node, db):
+    command(node, "produce readings", '{"celsius": 20}\n{"celsius": 22}\n')
+    created = db.execute("CREATE TEMPORARY STREAM mine (celsius integer) WITH (topic = 'readings')")
+    assert created.statusmessage == "CREATE STREAM"
+    query = "SELECT sum(celsius) FROM mine"
+    assert db.execute(query).fetchone() == (42,)
+    with connect(node) as other, pytest.raises(errors.UndefinedTable, match="mine"):
+        other.execute(query)
+
+    db.execute("DISCARD ALL")
+    with pytest.raises(errors.UndefinedTable, match="mine"):
+        db.execute(query)
+
+
 def test_a_prepared_statement_fails_once_its_columns_have_changed(db):
     db.execute("CREATE TABLE growing (a bigint)")
     with closing(psycopg.connect(db.info.dsn, autocommit=True)) as other:

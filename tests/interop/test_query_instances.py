@@ -15,7 +15,7 @@ from test_silent_nodes import cluster
 PARTITIONS, BATCH = 3, 30
 SCRIPT = """
 CREATE OR REPLACE STREAM copies WITH (instances = {n}) AS SELECT id, page, at FROM visits;
-CREATE OR REPLACE TABLE seconds WITH (instances = {n}) AS
+CREATE OR REPLACE MATERIALIZED VIEW seconds WITH (instances = {n}) AS
   SELECT page, count(*) AS n, sum(id) AS ids FROM copies GROUP BY page, TUMBLE('1s') EMIT FINAL
 """
 
@@ -75,8 +75,8 @@ def test_the_output_is_exact_through_rescaling_kills_and_freezes(tmp_path):
     with cluster(tmp_path, 3, *small) as nodes:
         nodes.together()
         nodes.run(
-            *("sql", "--server", "-e"),
-            f"""CREATE STREAM visits (id int, page string, at timestamp)
+            *("shell", "-c"),
+            f"""CREATE STREAM visits (id int, page text, at timestamptz(3))
                 WITH (timestamp = 'at', partitions = {PARTITIONS})""",
         )
         servers = ",".join(node.address for node in nodes.all)
@@ -90,7 +90,7 @@ def test_the_output_is_exact_through_rescaling_kills_and_freezes(tmp_path):
         # With three instances the first displaces a sibling, and then a sibling is retired. With
         # two, the spare node takes over.
         for count, faults in [(1, []), (3, [(0, "kill"), (2, "freeze")]), (2, [(1, "freeze")])]:
-            nodes.run("sql", "--server", "-e", SCRIPT.format(n=count))
+            nodes.run("shell", "-c", SCRIPT.format(n=count))
             for instance, fault in faults:
                 victim = nodes.all[int(await_instances(nodes, count)[instance]) - 1]
                 others = Nodes.of([node for node in nodes.all if node is not victim])
@@ -119,8 +119,8 @@ def test_the_output_is_exact_through_rescaling_kills_and_freezes(tmp_path):
         # It closes the last window.
         visitors.write_second()
         assert visitors.errors == []
-        with wellhead.QueryClient(servers) as client:
-            client.catch_up(timeout=120)
+        # A query waits for the views that feed it.
+        nodes.run("shell", "-c", "SELECT count(*) FROM seconds")
         copies = sorted(row["id"] for row in committed(nodes, "copies"))
         assert copies == list(range(len(visitors.visits)))
         windows = sorted((row["n"], row["ids"]) for row in committed(nodes, "seconds"))

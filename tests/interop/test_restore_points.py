@@ -15,8 +15,9 @@ from test_tiered_copies import WAIT_S, Node, Site
 
 DEFAULT_INTERVAL = "wellhead.tier.interval.ms=600000"
 UNTIERED = "-c remote.storage.enable=false -c remote.log.delete.on.disable=true"
-TOTALS = """CREATE STREAM orders (item string, n int) WITH (partitions = 2);
-            CREATE TABLE totals AS SELECT item, sum(n) AS n FROM orders GROUP BY item;"""
+TOTALS = """CREATE STREAM orders (item text, n int) WITH (partitions = 2);
+            CREATE MATERIALIZED VIEW totals AS
+              SELECT item, sum(n) AS n FROM orders GROUP BY item;"""
 
 
 @pytest.fixture
@@ -26,7 +27,7 @@ def site(tmp_path):
 
 
 def total(node):
-    rows = node.attempt("--json sql", "SELECT sum(n) AS n FROM totals;").stdout
+    rows = node.attempt("--json shell", "SELECT sum(n) AS n FROM totals;").stdout
     return json.loads(rows or "{}").get("n")
 
 
@@ -86,7 +87,7 @@ def transaction(node, name, topics, value):
 
 def test_state_survives_the_expiry_of_its_input_between_two_intervals(site):
     node = site.start(DEFAULT_INTERVAL, "wellhead.tier.chunk.bytes=200")
-    node.run("sql --server", TOTALS)
+    node.run("shell", TOTALS)
     order(node, 100)
     eventually(lambda: total(node), 100)
     until(lambda: "restore point is" in node.run("cluster status"), WAIT_S)
@@ -138,7 +139,7 @@ def test_a_transaction_that_only_one_archive_has_is_left_out_and_named(site):
 
 def test_an_earlier_time_has_the_topics_and_the_state_of_then(site):
     node = site.start()
-    node.run("sql --server", TOTALS)
+    node.run("shell", TOTALS)
     node.run("topic create deleted")
     node.write("deleted", [1])
     order(node, 10)
@@ -159,11 +160,11 @@ def test_an_earlier_time_has_the_topics_and_the_state_of_then(site):
 
 def test_deleted_topics_return_with_their_schemas_and_last_records(site):
     node = site.start(DEFAULT_INTERVAL)
-    node.run("sql --server", TOTALS)
+    node.run("shell", TOTALS)
     for count in (1, 2, 3):
         order(node, 1)
         eventually(lambda: total(node), count)
-    node.run("sql --server", "DROP TABLE totals DELETE TOPIC; DROP STREAM orders DELETE TOPIC;")
+    node.run("shell", "DROP MATERIALIZED VIEW totals; DROP STREAM orders;")
     until(lambda: not {"totals", "orders"} & set(node.run("topic list").split()), WAIT_S)
 
     node.run("topic restore totals --execute")
@@ -198,7 +199,7 @@ def test_a_verification_has_the_leader_repair_and_a_restore_salvages_the_rest(si
 
 def test_a_new_bucket_gets_everything_and_none_is_needed_afterwards(site):
     node = site.start()
-    node.run("sql --server", TOTALS)
+    node.run("shell", TOTALS)
     order(node, 10)
     eventually(lambda: total(node), 10)
     node.stop()
@@ -216,7 +217,7 @@ def test_a_new_bucket_gets_everything_and_none_is_needed_afterwards(site):
 
 def test_a_node_works_without_the_connection_once_no_topic_is_tiered(site):
     node = site.start("log.remote.storage.enable=false")
-    node.run("sql --server", TOTALS)
+    node.run("shell", TOTALS)
     node.run("topic alter orders -c remote.storage.enable=true")
     needs = "needed by totals: totals, its state"
     until(lambda: needs in node.attempt(f"doctor --data {site.data}").stdout, WAIT_S)
@@ -270,7 +271,7 @@ def test_an_idle_embedded_directory_claims_no_archive(site):
 
 def test_a_verification_finds_and_replaces_lost_manifests_state_and_metadata(site):
     node = site.start(DEFAULT_INTERVAL)
-    node.run("sql --server", TOTALS)
+    node.run("shell", TOTALS)
     order(node, 10)
     eventually(lambda: total(node), 10)
     node.stop()
@@ -301,7 +302,7 @@ def test_a_verification_finds_and_replaces_lost_manifests_state_and_metadata(sit
 
 def test_state_is_kept_without_its_result_once_the_input_has_expired(site):
     node = site.start()
-    node.run("sql --server", TOTALS)
+    node.run("shell", TOTALS)
     order(node, 10)
     eventually(lambda: total(node), 10)
     node.run("topic alter orders -c retention.ms=1")

@@ -20,10 +20,10 @@ SMALL = {
     "group.initial.rebalance.delay.ms": 0,
 }
 SOURCES = {
-    "stream": "CREATE STREAM t (id string KEY, k string)",
-    "table": "CREATE TABLE t (id string KEY, k string)",
+    "stream": "CREATE STREAM t (id text KEY, k text)",
+    "table": "CREATE TABLE t (id text PRIMARY KEY, k text)",
 }
-COUNTS = "CREATE TABLE counts AS SELECT k, count(*) AS n FROM {} GROUP BY k"
+COUNTS = "CREATE MATERIALIZED VIEW counts AS SELECT k, count(*) AS n FROM {} GROUP BY k"
 NOT_RESTORED = "cannot be computed again, because the cluster was restored without the records of"
 
 
@@ -46,7 +46,7 @@ class Node(Server):
             shutil.rmtree(folder)
 
     def sql(self, script: str, status: int = 0) -> str:
-        done = self.run("--json", "sql", "--server", "-e", script, status=status)
+        done = self.run("shell", "--json", "-c", script, status=status)
         return done.stderr if status else done.stdout
 
     def rows(self, statement: str) -> list[dict[str, Any]]:
@@ -73,7 +73,8 @@ def restored(home: Path, script: str, tiers_all: bool, tiered: str | None) -> It
         old.create("t", False)
         old.create("counts", tiered == "counts", "cleanup.policy=compact")
         old.sql(script)
-        old.sql("INSERT INTO t VALUES ('1', 'a'), ('2', 'a'), ('3', 'b'), ('4', 'b')")
+        records = "".join(f'{key}={{"k": "{k}"}}\n' for key, k in enumerate("aabb", 1))
+        old.run("produce", "t", "-K", "=", stdin=records)
         until(lambda: old.stored("counts"), counted(a=2, b=2).__eq__)
     with Node(home, "new", tiers_all) as new:
         new.restore()
@@ -102,12 +103,11 @@ def test_rows_without_their_state_and_input_stay(tmp_path: Path, script: str, lo
         job = until(lambda: node.job(name), is_settled)
         assert node.stored("counts") == counted(a=2, b=2)
         assert f"{NOT_RESTORED} {lost}." in job["error"] and "another name" in job["error"]
-        assert node.rows("SELECT n FROM counts WHERE k = 'b'") == [{"n": 2}]
+        assert job["error"] in node.sql("SELECT n FROM counts WHERE k = 'b'", status=1)
 
         if name == "counts":
-            script = "DROP TABLE counts; SELECT sum(n) AS total FROM counts"
-            printed = node.run("--json", "shell", "-c", script).stdout
-            assert json.loads(printed.splitlines()[-1]) == {"total": 4}
+            script = "DROP MATERIALIZED VIEW counts; SELECT sum(n) AS total FROM counts"
+            assert node.rows(script) == [{"total": 4}]
 
 
 def test_a_query_with_nothing_to_lose_starts_over(tmp_path: Path) -> None:

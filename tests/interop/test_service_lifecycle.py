@@ -135,7 +135,7 @@ def as_operator(nodes: list[Server], home: Path, statement: str) -> str:
     client = credentials(nodes, home, "operator")
     del client["bootstrap.servers"]
     flags = [f"-X{name}={value}" for name, value in client.items()]
-    return nodes[0].run("sql", "--server", "--json", "-e", statement, *flags).stdout
+    return nodes[0].run("shell", "--json", "-c", statement, *flags).stdout
 
 
 def skip_lost_records(sql: Callable[[str], str]) -> None:

@@ -93,8 +93,8 @@ def s(servers: Setup) -> Iterator[Setup]:
 
 
 def test_every_type_keeps_its_value(s: Setup) -> None:
-    s.create("""STREAM types (id int KEY, "Odd ""name" string, b bool, f float, d decimal(30,2),
-        raw bytes, at timestamp, j json, l list<int>, o struct<x int>, m map<string, int>)""")
+    s.create("""STREAM types (id bigint KEY, "Odd ""name" text, b bool, f float, d numeric(30,2),
+        raw bytea, at timestamptz(3), j jsonb, l int[], o struct<x int>, m map<text, int>)""")
     same = {'Odd "name': "ü'\\\n", "b": True, "f": 0.1, "l": [1, None], "o": {"x": 1}}
     row = same | {"d": 1.25, "raw": "AP8=", "at": 1500, "j": [{}], "m": {"k": 2}}
     s.produce("types", (str(2**63 - 1), json.dumps(row)), (None, "{}"))
@@ -114,7 +114,7 @@ def test_every_type_keeps_its_value(s: Setup) -> None:
 
 def test_a_table_is_upserted_and_tombstones_delete(s: Setup) -> None:
     """kafka-connect-jdbc #1081: a batch with one key twice failed."""
-    s.create("TABLE stock (id string KEY, n int)")
+    s.create("TABLE stock (id text PRIMARY KEY, n int)")
     s.produce("stock", ("a", '{"n":1}'), ("b", '{"n":2}'), ("a", None), ("a", '{"n":3}'))
     s.sinks("stock", "db", "folder")
     eventually(lambda: s.rows("db", "stock"), [{"id": "a", "n": 3}, {"id": "b", "n": 2}])
@@ -133,7 +133,7 @@ def test_null_and_empty_keys_are_rows_of_a_table(s: Setup) -> None:
     null = "\0<null>"
     # Only a topic without compaction accepts a record without a key.
     s.node.run("topic", "create", "blank", "--partitions", "1")
-    s.create("TABLE blank (id string KEY, n int)")
+    s.create("TABLE blank (id text PRIMARY KEY, n int)")
     s.produce("blank", ("", '{"n":1}'), (null, '{"n":2}'))
     s.sinks("blank", "db", "folder")
     eventually(lambda: [rows("db"), rows("folder")], [[("", 1), (None, 2)]] * 2)
@@ -148,7 +148,7 @@ def test_null_and_empty_keys_are_rows_of_a_table(s: Setup) -> None:
 def test_an_unsuitable_table_is_reported_until_it_is_fixed(s: Setup) -> None:
     """kafka-connect-jdbc #1127 (no unique index) and RisingWave #25252 (only key columns)."""
     s.postgres.execute('CREATE SCHEMA "Other"; CREATE TABLE "Other".seen (extra int DEFAULT 7)')
-    s.create("STREAM seen (n int)")
+    s.create("STREAM seen (n bigint)")
     s.produce_numbers("seen", [1, 1, 2])
     s.sinks("seen", "plain", options=", key = 'n'")
     s.expect_status("seen_plain", "waiting", 'run ALTER TABLE "Other"."seen" ADD "n" bigint')
@@ -160,7 +160,7 @@ def test_an_unsuitable_table_is_reported_until_it_is_fixed(s: Setup) -> None:
 
 def test_rejected_and_unreadable_records_are_reported(s: Setup) -> None:
     s.postgres.execute("CREATE TABLE codes (id int PRIMARY KEY CHECK (id > 0), code varchar(2))")
-    s.create("STREAM codes (id int KEY, code string)")
+    s.create("STREAM codes (id int KEY, code text)")
     records = [("1", "no"), ("1", "long"), ("-2", "se"), ("3", "\0"), (None, "dk"), ("4", "fi")]
     s.produce("codes", *((key, json.dumps({"code": code})) for key, code in records))
     s.sinks("codes", "db", options=", key = 'id', strict = true")
@@ -178,7 +178,7 @@ def test_rejected_and_unreadable_records_are_reported(s: Setup) -> None:
 
 def test_a_table_without_a_key_is_one_row(s: Setup) -> None:
     s.create("STREAM addends (n int)")
-    s.sql("CREATE TABLE whole AS SELECT sum(n) AS n FROM addends HAVING sum(n) < 9")
+    s.sql("CREATE MATERIALIZED VIEW whole AS SELECT sum(n) AS n FROM addends HAVING sum(n) < 9")
     s.sinks("whole", "db")
     for n, rows in [(1, [{"n": 1, "_row": 1}]), (2, [{"n": 3, "_row": 1}]), (9, [])]:
         s.produce_numbers("addends", [n])
@@ -305,24 +305,24 @@ def test_the_urls_of_psql_connect(s: Setup) -> None:
 
 
 def test_values_are_converted_to_the_columns_types(s: Setup) -> None:
-    at = "1970-01-01T00:00:01.5+00:00"
+    time, at = "timestamptz(3)", "1970-01-01T00:00:01.5+00:00"
     cases: list[tuple[str, object, str, object]] = [
         ("int", 7, "int GENERATED ALWAYS AS IDENTITY", 7),
         ("int", 0, "int GENERATED ALWAYS AS (c0 * 2) STORED", 14),
-        ("string", '{"a": 1}', "document", {"a": 1}),
-        ("string", "{plain", "jsonb", "{plain"),
-        ("string", "a\0\\u0000", "text", "a\ufffd\\u0000"),
-        ("string", "1970-01-01T00:00:01.500001Z", "timestamptz", at.replace(".5", ".500001")),
-        ("list<bytes>", ["AP8=", None], "bytea[]", ["\\x00ff", None]),
-        ("list<list<timestamp>>", [[1500]], "timestamptz[]", [[at]]),
-        ("list<float>", [2.0, 1e16], "bigint[]", [2, 10**16]),
-        ("struct<a timestamp, b timestamp>", {"a": 1500, "b": 1}, "pair", {"a": at, "b": 1}),
-        ("timestamp", 1500, "time", "00:00:01.5"),
-        ("timestamp", 253402300800000, "date", "10000-01-01"),
-        ("timestamp", 2**63 // 1000, "timestamptz", "infinity"),
+        ("text", '{"a": 1}', "document", {"a": 1}),
+        ("text", "{plain", "jsonb", "{plain"),
+        ("text", "a\0\\u0000", "text", "a\ufffd\\u0000"),
+        ("text", "1970-01-01T00:00:01.500001Z", "timestamptz", at.replace(".5", ".500001")),
+        ("bytea[]", ["AP8=", None], "bytea[]", ["\\x00ff", None]),
+        (f"list<list<{time}>>", [[1500]], "timestamptz[]", [[at]]),
+        ("float[]", [2.0, 1e16], "bigint[]", [2, 10**16]),
+        (f"struct<a {time}, b {time}>", {"a": 1500, "b": 1}, "pair", {"a": at, "b": 1}),
+        (time, 1500, "time", "00:00:01.5"),
+        (time, 253402300800000, "date", "10000-01-01"),
+        (time, 2**63 // 1000, "timestamptz", "infinity"),
         ("date", -(2**63) // 1000, "date", "-infinity"),
-        ("decimal(9,2)", 10, "int", 10),
-        ("interval day to second", 1500, "interval", "00:00:01.5"),
+        ("numeric(9,2)", 10, "int", 10),
+        ("interval", "1.5 seconds", "interval", "00:00:01.5"),
     ]
     columns = lambda index: ", ".join(f"c{n} {case[index]}" for n, case in enumerate(cases))
     s.postgres.execute(f"""CREATE DOMAIN document AS jsonb;
@@ -375,7 +375,7 @@ def test_rows_wait_for_their_partition_or_parent(s: Setup) -> None:
         CREATE TABLE parts (n int) PARTITION BY RANGE (n);
         CREATE TABLE granted (n int REFERENCES parent);
         CREATE USER limited PASSWORD '{PASSWORD}'""")
-    s.create("TABLE child (id int KEY, n int)")
+    s.create("TABLE child (id int PRIMARY KEY, n int)")
     s.create("STREAM parts (n int)")
     s.produce("child", *((key, '{"n":1}') for key in "1234"), ("4", '{"n":0}'))
     s.produce_numbers("parts", [1, 1])
@@ -434,7 +434,9 @@ def test_dead_letters_are_skipped_and_replayed(s: Setup) -> None:
 
 
 def test_a_key_in_two_partitions_has_its_latest_row(s: Setup) -> None:
-    s.create("TABLE grown (id int KEY, n int)")
+    # A topic that CREATE TABLE has made refuses more partitions.
+    s.node.run("topic", "create", "grown", "--partitions", "1", "-c", "cleanup.policy=compact")
+    s.create("TABLE grown (id int PRIMARY KEY, n int)")
     s.sinks("grown", "db")
     producer = wellhead.Producer({"bootstrap.servers": s.node.all[0].address})
     for key, value, at in [("1", '{"n":1}', 10), ("2", '{"n":1}', 30), ("3", None, 30)]:
@@ -460,19 +462,20 @@ def test_a_key_in_two_partitions_has_its_latest_row(s: Setup) -> None:
 
 
 def test_an_edited_table_equals_a_fresh_one(s: Setup) -> None:
-    s.create("TABLE edited (id int KEY, gone int, n int)")
+    s.create("TABLE edited (id int PRIMARY KEY, gone int, n int)")
     s.produce("edited", ("1", '{"gone":1,"n":2,"added":3}'), ("2", '{"n":0.5}'))
     s.sinks("edited", "db")
     s.expect_shown("edited_db", written=1, dropped=1)
-    s.sql("DROP SINK edited_db; CREATE OR REPLACE TABLE edited (id int KEY, n float, added int)")
+    s.sql("""DROP SINK edited_db;
+        CREATE OR REPLACE TABLE edited (id int PRIMARY KEY, n float, added int)""")
     s.sinks("edited", "db", options=", drop_columns = true")
     s.expect_rows("edited", (1, 2, 3), (2, 0.5, None))
     s.expect_shown("edited_db", written=2, dropped=0)
 
 
 def test_a_removed_column_keeps_its_values_and_can_return(s: Setup) -> None:
-    redeclare = "DROP SINK kept_db; CREATE OR REPLACE TABLE kept (id int KEY, n int{})"
-    s.create("TABLE kept (id int KEY, n int, price int)")
+    redeclare = "DROP SINK kept_db; CREATE OR REPLACE TABLE kept (id int PRIMARY KEY, n int{})"
+    s.create("TABLE kept (id int PRIMARY KEY, n int, price int)")
     s.produce("kept", ("1", '{"n":1,"price":7}'))
     s.sinks("kept", "db")
     s.expect_rows("kept", (1, 1, 7))
@@ -495,10 +498,11 @@ def test_a_removed_column_keeps_its_values_and_can_return(s: Setup) -> None:
 def test_a_sink_follows_an_edited_query(s: Setup) -> None:
     s.create("STREAM sales (n int)")
     s.produce_numbers("sales", [1, 2, 3])
-    s.sql("CREATE TABLE totals AS SELECT n % 3 AS k, sum(n) AS old FROM sales GROUP BY n % 3")
+    s.sql("""CREATE MATERIALIZED VIEW totals AS
+        SELECT n % 3 AS k, sum(n) AS old FROM sales GROUP BY n % 3""")
     s.sinks("totals", "db", options=", drop_columns = true")
     s.expect_rows("totals", (0, 3), (1, 1), (2, 2))
-    s.sql("""CREATE OR REPLACE TABLE totals AS
+    s.sql("""CREATE OR REPLACE MATERIALIZED VIEW totals AS
         SELECT n % 2 AS k, sum(n) AS renamed, max(n) AS added FROM sales GROUP BY n % 2""")
     s.expect_rows("totals", (0, 2, 2), (1, 4, 3))
 
@@ -506,8 +510,8 @@ def test_a_sink_follows_an_edited_query(s: Setup) -> None:
 def test_null_groups_and_hidden_ranks_are_keys(s: Setup) -> None:
     s.create("STREAM pairs (a int, b int, n int)")
     s.produce_rows("pairs", {"a": 1, "n": 1}, {"a": 1, "n": 2})
-    s.sql("""CREATE TABLE sums AS SELECT a, b, sum(n) AS n FROM pairs GROUP BY a, b;
-        CREATE TABLE best AS SELECT a, n FROM pairs
+    s.sql("""CREATE MATERIALIZED VIEW sums AS SELECT a, b, sum(n) AS n FROM pairs GROUP BY a, b;
+        CREATE MATERIALIZED VIEW best AS SELECT a, n FROM pairs
             QUALIFY ROW_NUMBER() OVER (PARTITION BY a ORDER BY n DESC) <= 2""")
     for source, options in [("pairs", ", key = 'a, b'"), ("sums", ""), ("best", "")]:
         s.sinks(source, "db", options=options)
@@ -520,7 +524,7 @@ def test_the_toast_placeholder_keeps_the_stored_value(s: Setup) -> None:
     def update(key: int, n: int, body: str = "__debezium_unavailable_value") -> tuple[str, str]:
         return json.dumps({"id": key}), json.dumps({"op": "u", "after": {"n": n, "body": body}})
 
-    s.sql("""CREATE TABLE toast (id int KEY, n int, body string)
+    s.sql("""CREATE TABLE toast (id int PRIMARY KEY, n int, body text)
         WITH (partitions = 1, format = 'debezium_json')""")
     s.produce("toast", update(1, 1, "long"), update(1, 2), update(2, 1, "old"))
     s.sinks("toast", "db")
@@ -532,7 +536,8 @@ def test_the_toast_placeholder_keeps_the_stored_value(s: Setup) -> None:
 
 
 def test_a_folder_opens_by_its_name(s: Setup) -> None:
-    s.sql("""CREATE STREAM opened (n int, at timestamp, j json, o struct<d date, t list<timestamp>>)
+    s.sql("""CREATE STREAM opened
+        (n int, at timestamptz(3), j jsonb, o struct<d date, t timestamptz(3)[]>)
         WITH (partitions = 1, timestamp = 'at')""")
     nested = {"j": [1], "o": {"d": "2026-03-02", "t": [0]}}
     s.produce_rows("opened", *({"n": n, "at": f"2026-03-0{n}T23:30Z"} | nested for n in (1, 2)))
@@ -551,7 +556,7 @@ def test_a_folder_opens_by_its_name(s: Setup) -> None:
 
 
 def test_options_restore_the_types_and_the_start_of_release_3(s: Setup) -> None:
-    s.sql("CREATE STREAM naive (at timestamp) WITH (partitions = 1, from = 'latest')")
+    s.sql("CREATE STREAM naive (at timestamptz(3)) WITH (partitions = 1, from = 'latest')")
     s.produce_rows("naive", {"at": 0})
     for path, option, zone in [("naive", ", layout = '0.3'", None), ("zoned", "", timezone.utc)]:
         s.sinks("naive", "folder", options=f", from = 'earliest', path = '{path}'{option}")
@@ -577,8 +582,9 @@ def test_a_versioned_bucket_keeps_each_file_once(s: Setup) -> None:
 
 
 def test_a_sink_follows_the_edits_of_its_table(s: Setup) -> None:
-    table = "CREATE OR REPLACE TABLE sold AS SELECT item, {} FROM bills {} GROUP BY item"
-    s.create("STREAM bills (item string, n int)")
+    table = """CREATE OR REPLACE MATERIALIZED VIEW sold AS
+        SELECT item, {} FROM bills {} GROUP BY item"""
+    s.create("STREAM bills (item text, n int)")
     s.sql("INSERT INTO bills VALUES ('tea', 2), ('tea', 3), ('cake', 1)")
     s.sql(table.format("sum(n) AS n", "WHERE item = 'cake'"))
     s.sinks("sold", "db")
@@ -589,29 +595,29 @@ def test_a_sink_follows_the_edits_of_its_table(s: Setup) -> None:
 
 
 def test_another_source_does_not_inherit_the_rows_of_a_table(s: Setup) -> None:
-    s.create("TABLE former (id int KEY, n int)")
-    s.create("TABLE latter (id int KEY, n int)")
+    s.create("TABLE former (id int PRIMARY KEY, n int)")
+    s.create("TABLE latter (id int PRIMARY KEY, n int)")
     s.produce("former", ("1", '{"n":1}'))
     s.sinks("former", "db")
     s.expect_rows("former", (1, 1))
     replace = "CREATE OR REPLACE SINK former_db FROM {} WITH (connection = 'db', table = 'former')"
     with pytest.raises(AssertionError, match="would keep the rows"):
         s.sql(replace.format("latter"))
-    doubled = "CREATE TABLE former_doubled AS SELECT id, n * 2 AS n FROM former"
+    doubled = "CREATE MATERIALIZED VIEW former_doubled AS SELECT id, n * 2 AS n FROM former"
     s.sql(f"{doubled}; {replace.format('former_doubled')}")
     s.expect_rows("former", (1, 2))
 
 
 def test_a_sink_keeps_the_rows_and_columns_of_others(s: Setup) -> None:
-    s.create("TABLE mixed (id int KEY, n int, f float, viewed int)")
+    s.create("TABLE mixed (id int PRIMARY KEY, n int, f float, viewed int)")
     s.sinks("mixed", "db")
     s.postgres.execute("""ALTER TABLE mixed ADD note text;
         INSERT INTO mixed VALUES (0, 7, 0.5, 8, 'mine');
         CREATE VIEW mixed_view AS SELECT viewed FROM mixed""")
     rows: list[tuple[object, ...]] = [(0, "7", 0.5, 8, "mine")]
-    for key, columns in [(1, ", note string"), (2, "")]:
-        s.sql("DROP SINK mixed_db; DROP TABLE mixed DELETE TOPIC")
-        s.create(f"TABLE mixed (id int KEY, n string, f int {columns})")
+    for key, columns in [(1, ", note text"), (2, "")]:
+        s.sql("DROP SINK mixed_db; DROP TABLE mixed")
+        s.create(f"TABLE mixed (id int PRIMARY KEY, n text, f int {columns})")
         s.produce("mixed", (str(key), '{"n":"text","f":3}'))
         s.sinks("mixed", "db", options=", drop_columns = true")
         rows.append((key, "text", 3, None, None))
@@ -619,9 +625,10 @@ def test_a_sink_keeps_the_rows_and_columns_of_others(s: Setup) -> None:
 
 
 def test_an_edit_warns_of_a_stale_column_in_a_users_table(s: Setup) -> None:
-    table = "CREATE OR REPLACE TABLE owned AS SELECT item, count(*) n {} FROM tabs GROUP BY item"
+    table = """CREATE OR REPLACE MATERIALIZED VIEW owned AS
+        SELECT item, count(*) n {} FROM tabs GROUP BY item"""
     s.postgres.execute("CREATE TABLE owned (item text PRIMARY KEY, n int, total int, note text)")
-    s.create("STREAM tabs (item string, cents int)")
+    s.create("STREAM tabs (item text, cents int)")
     s.sql(f"INSERT INTO tabs VALUES ('tea', 2); {table.format(', sum(cents) total')}")
     s.sinks("owned", "db")
     s.expect_rows("owned", ("tea", 1, 2, None))
@@ -630,7 +637,7 @@ def test_an_edit_warns_of_a_stale_column_in_a_users_table(s: Setup) -> None:
 
 
 def test_a_timestamp_that_readers_cannot_convert_is_a_dead_letter(s: Setup) -> None:
-    s.create("STREAM nanos (t timestamp, o struct<l list<timestamp>>)")
+    s.create("STREAM nanos (t timestamptz(3), o struct<l timestamptz(3)[]>)")
     far = 1798736870 * 10**9
     s.produce_rows("nanos", {"t": far}, {"t": 1, "o": {"l": [1]}}, {"o": {"l": [-far, 1]}})
     s.sinks("nanos", "folder")

@@ -233,9 +233,10 @@ def test_a_new_webhook_skips_the_backlog_of_its_queries(s: Setup) -> None:
 
 
 def test_a_webhook_gets_only_the_changes_of_an_edited_table(s: Setup) -> None:
-    script = """CREATE OR REPLACE TABLE sums AS SELECT k, sum(n) AS n {} FROM parts GROUP BY k;
-        CREATE OR REPLACE TABLE high AS SELECT k, n, n AS {} FROM sums WHERE n > 0"""
-    s.create("STREAM parts (k string, n int)")
+    script = """CREATE OR REPLACE MATERIALIZED VIEW sums AS
+            SELECT k, sum(n) AS n {} FROM parts GROUP BY k;
+        CREATE OR REPLACE MATERIALIZED VIEW high AS SELECT k, n, n AS {} FROM sums WHERE n > 0"""
+    s.create("STREAM parts (k text, n int)")
     s.sql(script.format("", "old"))
     s.sinks("high", "hook")
     s.sql("INSERT INTO parts VALUES ('a', 1)")
@@ -248,7 +249,7 @@ def test_a_webhook_gets_only_the_changes_of_an_edited_table(s: Setup) -> None:
     eventually(s.mock.received, [1, 2, 3])
 
     s.sql("PAUSE high_hook; INSERT INTO parts VALUES ('unsent', 4)")
-    eventually(lambda: "unsent" in s.node.run("sql", "-e", "SELECT * FROM high"), True)
+    eventually(lambda: "unsent" in s.node.run("shell", "-c", "SELECT * FROM high"), True)
     s.sql(script.format(", max(n) AS unused", "renamed") + "; RESUME high_hook")
     s.expect_shown("high_hook", state="running", lag=0)
     eventually(lambda: [row["renamed"] for _, row in s.mock.accepted[3:]], [4])
@@ -257,9 +258,10 @@ def test_a_webhook_gets_only_the_changes_of_an_edited_table(s: Setup) -> None:
 @pytest.mark.parametrize("is_pipeline", [False, True])
 def test_a_new_column_sends_no_row_again(s: Setup, is_pipeline: bool) -> None:
     def edit(inner: str, outer: str) -> None:
-        script = f"""CREATE OR REPLACE TABLE worst AS
+        script = f"""CREATE OR REPLACE MATERIALIZED VIEW worst AS
                 SELECT k, max(n) AS n {inner} FROM faults GROUP BY k;
-            CREATE OR REPLACE TABLE pages AS SELECT k, n {outer} FROM worst WHERE n > 0;"""
+            CREATE OR REPLACE MATERIALIZED VIEW pages AS
+                SELECT k, n {outer} FROM worst WHERE n > 0;"""
         s.sql(f"CREATE OR REPLACE PIPELINE paging AS BEGIN {script} END" if is_pipeline else script)
 
     def insert(values: str, *received: int) -> None:
@@ -267,7 +269,7 @@ def test_a_new_column_sends_no_row_again(s: Setup, is_pipeline: bool) -> None:
         eventually(lambda: sorted(s.mock.received()), list(received))
         s.expect_shown("pages_hook", written=len(received), lag=0)
 
-    s.create("STREAM faults (k string, n int, owner string)")
+    s.create("STREAM faults (k text, n int, owner text)")
     edit("", "")
     s.sinks("pages", "hook")
     insert("('a', 1, 'ann'), ('b', 2, NULL), ('c', 3, 'cy')", 1, 2, 3)
@@ -278,7 +280,7 @@ def test_a_new_column_sends_no_row_again(s: Setup, is_pipeline: bool) -> None:
     s.sql("PAUSE pages_hook")
     edit(", max(owner) AS owner", ", k || '!' AS text, owner")
     s.sql("INSERT INTO faults VALUES ('c', 5, 'cy')")
-    eventually(lambda: '"n":5' in s.node.run("sql", "--json", "-e", "SELECT * FROM pages"), True)
+    eventually(lambda: '"n":5' in s.node.run("shell", "-c", "SELECT * FROM pages"), True)
     s.sql("RESUME pages_hook")
     insert("('e', 6, NULL)", 1, 2, 3, 4, 5, 6)
     s.node.all[0].kill()
@@ -290,8 +292,8 @@ def test_a_new_column_sends_no_row_again(s: Setup, is_pipeline: bool) -> None:
     insert("('f', 7, NULL)", 1, 2, 2, 3, 4, 5, 6, 7)
 
     s.drop_sinks()
-    tables = "DROP TABLE pages DELETE TOPIC; DROP TABLE worst DELETE TOPIC"
-    s.sql(f"{'DROP PIPELINE paging' if is_pipeline else tables}; DROP STREAM faults DELETE TOPIC")
+    views = "DROP MATERIALIZED VIEW pages; DROP MATERIALIZED VIEW worst"
+    s.sql(f"{'DROP PIPELINE paging' if is_pipeline else views}; DROP STREAM faults")
 
 
 @pytest.mark.parametrize(("fault", "options"), [(500, ""), (403, ", batch = 4"), ("reset", "")])
@@ -299,14 +301,7 @@ def test_a_row_that_keeps_failing_is_named_and_skipped(
     s: Setup, fault: int | str, options: str
 ) -> None:
     def skip(record: str) -> str:
-        client = [
-            "sql",
-            "--server",
-            "-b",
-            s.node.all[0].address,
-            "-e",
-            f"SKIP '{record}' IN {sink}",
-        ]
+        client = ["shell", s.node.all[0].address, "-c", f"SKIP '{record}' IN {sink}"]
         done = subprocess.run([WELLHEAD, *client], capture_output=True, text=True, check=True)
         return done.stdout + done.stderr
 

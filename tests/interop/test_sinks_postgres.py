@@ -90,7 +90,7 @@ def compacted_table(s: Setup, name: str, retention_ms: int) -> None:
     configs = ["cleanup.policy=compact", "segment.ms=100", "min.cleanable.dirty.ratio=0.01"]
     configs.append(f"delete.retention.ms={retention_ms}")
     s.node.run("topic", "create", name, "--partitions", 1, *(a for c in configs for a in ("-c", c)))
-    s.sql(f"CREATE TABLE {name} (id string KEY, n int)")
+    s.sql(f"CREATE TABLE {name} (id text PRIMARY KEY, n int)")
 
 
 def compact_until(s: Setup, topic: str, is_done: Callable[[list[bytes]], bool]) -> None:
@@ -185,7 +185,7 @@ def test_the_entries_of_a_bank_sum_to_zero_at_every_commit(s: Setup, client) -> 
 
 
 def test_the_balances_of_a_query_sum_to_zero_through_an_edit(s: Setup) -> None:
-    table = """CREATE OR REPLACE TABLE balances AS SELECT id, sum(n) AS n {} FROM (
+    table = """CREATE OR REPLACE MATERIALIZED VIEW balances AS SELECT id, sum(n) AS n {} FROM (
         SELECT payee AS id, n FROM transfers UNION ALL SELECT payer AS id, -n AS n FROM transfers)
         GROUP BY id;
         CREATE OR REPLACE SINK books FROM balances WITH (connection = 'db', commit_bytes = 1)"""
@@ -226,7 +226,7 @@ def test_rows_swap_the_values_of_a_unique_column(s: Setup) -> None:
 
     columns = "rank int PRIMARY KEY, item text UNIQUE, note serial"
     s.postgres.execute(f"CREATE TABLE top ({columns}); CREATE TABLE top_strict ({columns})")
-    s.create("TABLE top (rank int KEY, item string)")
+    s.create("TABLE top (rank int PRIMARY KEY, item text)")
     rank(r1="a", r2="b", r3="c")
     s.sinks("top", "db")
     s.sinks("top", "alias", options=", table = 'top_strict', strict = true")
@@ -257,7 +257,7 @@ def test_rows_swap_the_values_of_a_unique_column(s: Setup) -> None:
 def test_a_swap_deletes_no_children(s: Setup) -> None:
     s.postgres.execute("""CREATE TABLE seats (id int PRIMARY KEY, n int UNIQUE);
         CREATE TABLE tickets (id int REFERENCES seats ON DELETE CASCADE)""")
-    s.create("TABLE seats (id int KEY, n int)")
+    s.create("TABLE seats (id int PRIMARY KEY, n int)")
     s.produce("seats", ("1", '{"n":1}'), ("2", '{"n":2}'))
     s.sinks("seats", "db")
     s.expect_rows("seats", (1, 1), (2, 2))
@@ -285,7 +285,7 @@ def test_a_row_that_a_trigger_fails_on_is_named_and_skipped(s: Setup) -> None:
 def test_a_sink_runs_under_a_publication_of_all_tables(s: Setup) -> None:
     s.postgres.execute("CREATE PUBLICATION everything FOR ALL TABLES")
     try:
-        s.create("TABLE published (id int KEY, n int)")
+        s.create("TABLE published (id int PRIMARY KEY, n int)")
         s.produce("published", ("1", '{"n":1}'), ("2", '{"n":2}'), ("1", None))
         s.sinks("published", "db")
         s.expect_rows("published", (2, 2))

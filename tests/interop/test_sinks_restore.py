@@ -145,7 +145,7 @@ def create_sinks(cluster: Cluster) -> None:
     configs = [word for config in COMPACTED for word in ("-c", config)]
     for table in TABLES:
         cluster.node.run("topic", "create", table, "--partitions", 1, *configs)
-        cluster.sql(f"CREATE TABLE {table} (id string KEY, n int)")
+        cluster.sql(f"CREATE TABLE {table} (id text PRIMARY KEY, n int)")
     cluster.create("STREAM events (n int)")
     cluster.create(
         "STREAM placed (n int, p int METADATA FROM 'partition', o bigint METADATA FROM 'offset')"

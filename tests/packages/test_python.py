@@ -12,6 +12,15 @@ from pathlib import Path
 import pytest
 from stranger import HELLO, REPO, python_package, run
 
+QUERY_OF_A_FILE = """
+import importlib.util
+import wellhead
+
+assert not importlib.util.find_spec("datafusion")
+with wellhead.connect("./data") as db:
+    print(db.execute("SELECT city, sum(amount) FROM 'sales.csv' GROUP BY city").fetchall())
+"""
+
 
 def installed(
     into: Path, *what: str | Path, seconds: float = 300, by: str | Path = sys.executable
@@ -31,7 +40,10 @@ def test_the_wheel_needs_nothing(tmp_path: Path) -> None:
     wheel = python_package("*.whl")
     with zipfile.ZipFile(wheel) as files:
         assert b"Tokio Contributors" in files.read("wellhead/licenses.txt")
-    installed(tmp_path, "--no-index", wheel)
+    python = installed(tmp_path, "--no-index", wheel)
+
+    (tmp_path / "sales.csv").write_text("city,amount\nOslo,2\nOslo,5\n")
+    assert run([python, "-I", "-c", QUERY_OF_A_FILE], cwd=tmp_path) == "[('Oslo', 7)]\n"
 
 
 def test_the_wheel_has_the_abi_of_the_required_python() -> None:
