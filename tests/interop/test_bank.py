@@ -30,6 +30,8 @@ CREATE OR REPLACE PIPELINE bank AS BEGIN
     FROM credits c FULL JOIN debits d USING (account) GROUP BY account;
   CREATE MATERIALIZED VIEW books AS SELECT sum(balance) AS total, sum(abs(balance)) AS lent
     FROM balances;
+  CREATE MATERIALIZED VIEW branches AS
+    SELECT account / 100 AS branch, account, sum(balance) AS balance FROM balances GROUP BY 1, 2;
   {statement}
 END"""
 EDIT = {
@@ -81,7 +83,7 @@ class Teller(threading.Thread):
 
 
 class Reader(threading.Thread):
-    """Sums the balances that each query returns."""
+    """Sums the balances of pull queries, which show whole commits. All accounts are of branch 0."""
 
     def __init__(self, servers):
         super().__init__(daemon=True)
@@ -91,8 +93,8 @@ class Reader(threading.Thread):
         with wellhead.connect(self.servers) as db:
             while not self.stopped.wait(0.02):
                 try:
-                    rows = db.execute("SELECT balance FROM balances").fetchall()
-                except wellhead.dbapi.OperationalError:
+                    rows = db.execute("SELECT balance FROM branches WHERE branch = 0").fetchall()
+                except wellhead.dbapi.DatabaseError:
                     continue
                 self.totals[sum(balance for (balance,) in rows)] += 1
 

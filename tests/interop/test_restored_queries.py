@@ -55,9 +55,8 @@ class Node(Server):
     def job(self, name: str) -> dict[str, Any]:
         return next(row for row in self.rows("SHOW QUERIES") if row["name"] == name)
 
-    def create(self, topic: str, is_tiered: bool, *configs: str) -> None:
-        configs += (f"remote.storage.enable={str(is_tiered).lower()}",)
-        self.run("topic", "create", topic, *(f"-c{config}" for config in configs))
+    def create(self, topic: str, is_tiered: bool) -> None:
+        self.run("topic", "create", topic, f"-cremote.storage.enable={str(is_tiered).lower()}")
 
     def stored(self, topic: str) -> dict[str, Any]:
         """The table in a topic, whether or not its query runs."""
@@ -71,8 +70,9 @@ def restored(home: Path, script: str, tiers_all: bool, tiered: str | None) -> It
     """A cluster whose topic t had four records and is not in the bucket."""
     with Node(home, "old", tiers_all) as old:
         old.create("t", False)
-        old.create("counts", tiered == "counts", "cleanup.policy=compact")
         old.sql(script)
+        tiering = f"-cremote.storage.enable={str(tiered == 'counts').lower()}"
+        old.run("topic", "alter", "counts", tiering, "-cremote.log.delete.on.disable=true")
         records = "".join(f'{key}={{"k": "{k}"}}\n' for key, k in enumerate("aabb", 1))
         old.run("produce", "t", "-K", "=", stdin=records)
         until(lambda: old.stored("counts"), counted(a=2, b=2).__eq__)
@@ -106,7 +106,7 @@ def test_rows_without_their_state_and_input_stay(tmp_path: Path, script: str, lo
         assert job["error"] in node.sql("SELECT n FROM counts WHERE k = 'b'", status=1)
 
         if name == "counts":
-            script = "DROP MATERIALIZED VIEW counts; SELECT sum(n) AS total FROM counts"
+            script = "DROP MATERIALIZED VIEW counts KEEP TOPIC; SELECT sum(n) AS total FROM counts"
             assert node.rows(script) == [{"total": 4}]
 
 
