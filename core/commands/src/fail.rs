@@ -22,6 +22,9 @@ impl Failure {
     pub fn hint(self, hint: impl Into<String>) -> Self {
         Self { hint: Some(hint.into()), ..self }
     }
+    pub fn with_exit_code(self, code: i32) -> Self {
+        Self { code, ..self }
+    }
     /// Replaces the message, unless `change` returns None.
     pub fn map_message(self, change: impl FnOnce(&str) -> Option<String>) -> Self {
         Self { message: change(&self.message).unwrap_or(self.message), ..self }

@@ -46,7 +46,6 @@ mod time;
 mod topic;
 mod txn;
 
-/// The hook for the engine of one-off queries.
 use args::{Cli, Command, LogFormat};
 use fail::CommandResult;
 use std::ffi::OsString;
@@ -94,7 +93,7 @@ const USAGE_WARNINGS: &str = "wellhead_client::admin=warn,wellhead_client::confi
                               wellhead_formats=warn,_wellhead=warn,\
                               wellhead_broker::tier::fence=warn";
 
-/// `sql` adds the warnings of its continuous queries, but reports dropped records itself.
+/// `shell` adds the warnings of its queries with EMIT, but reports dropped records itself.
 const STREAMS_WARNINGS: &str = "wellhead_streams::run=warn,wellhead_streams::run::query=off,\
                                 wellhead_streams::run::worker::dropped=off";
 

@@ -539,7 +539,7 @@ fn alter(
 }
 
 /// Refuses to delete the schema registry's topic.
-pub fn protect_registry(topic: &str) -> CommandResult {
+fn protect_registry(topic: &str) -> CommandResult {
     if topic != "_schemas" {
         return Ok(());
     }

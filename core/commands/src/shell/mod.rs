@@ -35,6 +35,10 @@ pub fn run(mut global: Global, args: &Shell) -> CommandResult {
         global.bootstrap = Some(wellhead_session::bootstrap_servers(address)?);
     }
 
+    // It configures queries with EMIT, and clients would refuse it.
+    let is_for_queries = |(name, _): &mut (String, String)| name == "max.timestamp.ahead.ms";
+    let streams_properties = global.property.extract_if(.., is_for_queries).collect();
+
     let directory = global.bootstrap.as_ref().and_then(|at| at.strip_prefix("embedded://"));
     let ours =
         ["listeners", "registry.listeners"].map(|name| (name.to_owned(), "127.0.0.1:0".to_owned()));
@@ -52,7 +56,7 @@ pub fn run(mut global: Global, args: &Shell) -> CommandResult {
     let mut properties = cluster.properties(&[]);
     properties.extend(registry.map(|url| ("schema.registry.url".to_owned(), url)));
     let mut options = SessionOptions::default();
-    (options.memory_limit, options.keeps_physical) = (memory_limit, json);
+    (options.memory_limit, options.streams_properties) = (memory_limit, streams_properties);
     let connection =
         Connection::with_options(Namespace::new(&properties, cluster.timeout)?, options);
 
@@ -69,8 +73,7 @@ pub fn run(mut global: Global, args: &Shell) -> CommandResult {
         Some(text) => {
             session.quiet = args.command.is_empty() && args.file.is_none() || json;
             session.script(&text).inspect(|()| {
-                let is_stopped = signals.shutdown_requested() || signals.interrupts() > 0;
-                if embedded.is_some() && !args.dry_run && !is_stopped {
+                if embedded.is_some() && !args.dry_run && signals.exit_code().is_none() {
                     session.catch_up();
                 }
             })
@@ -98,8 +101,11 @@ fn parameters(arguments: &[String]) -> Result<Parameters> {
 
 /// The script to run; `None` for an interactive prompt.
 fn script(args: &Shell) -> Result<Option<String>> {
-    if !args.command.is_empty() {
-        return Ok(Some(args.command.join(";\n")));
+    if let Some((last, earlier)) = args.command.split_last() {
+        // A comment at the end of an argument must not swallow the semicolon.
+        let end =
+            |text: &String| format!("{text}{};\n", if text.contains("--") { "\n" } else { "" });
+        return Ok(Some(earlier.iter().map(end).collect::<String>() + last));
     }
     match &args.file {
         Some(p) if p.as_os_str() != "-" => read_file(p).map(Some),

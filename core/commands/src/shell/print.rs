@@ -29,7 +29,7 @@ pub struct Rows {
     waiting: Vec<Vec<String>>,
     /// Of the columns so far; none before the head was printed.
     widths: Vec<usize>,
-    pub printed: u64,
+    printed: u64,
 }
 impl Rows {
     pub fn new(schema: &Arc<Schema>, json: bool) -> Result<Rows> {
@@ -49,10 +49,7 @@ impl Rows {
             printed: 0,
         })
     }
-    /// Rows that came; at most `limit` of all.
-    pub fn more(&mut self, chunk: &Chunk, limit: u64) -> CommandResult {
-        let room = usize::try_from(limit.saturating_sub(self.printed)).unwrap_or(usize::MAX);
-        let chunk = if chunk.len() > room { &chunk.slice(0, room) } else { chunk };
+    pub fn add(&mut self, chunk: &Chunk) -> CommandResult {
         self.printed += chunk.len() as u64;
         if self.out.json {
             return self.json(chunk);

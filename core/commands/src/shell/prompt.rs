@@ -34,11 +34,14 @@ const HELP: &str = "Statements are PostgreSQL's, and end with ;
 exit ends the session. The cluster keeps what the statements have created.";
 
 /// Words after which a name or an expression stands, for the tab key.
-const WORDS: [&str; 44] = [
+const WORDS: [&str; 48] = [
     "CREATE",
     "STREAM",
     "TABLE",
     "GLOBAL",
+    "MATERIALIZED",
+    "VIEW",
+    "TEMPORARY",
     "SELECT",
     "FROM",
     "WHERE",
@@ -53,6 +56,7 @@ const WORDS: [&str; 44] = [
     "INSERT",
     "INTO",
     "VALUES",
+    "UPDATE",
     "SHOW",
     "TOPICS",
     "STREAMS",

@@ -9,7 +9,7 @@ use crate::stderr::{note, print_status};
 use std::time::Duration;
 use wellhead::streams::sql::Catalog;
 use wellhead::{Code, Error};
-use wellhead_session::{Connection, Output, Parameters, is_file};
+use wellhead_session::{Connection, Output, Parameters, RowSink, is_file};
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams_sql::inputs;
 
@@ -96,24 +96,60 @@ impl Session {
         }
 
         let (script, keep_waiting) = (self.connection.parse(text)?, self.signals.not_interrupted());
-        for at in (0..script.len()).take_while(|_| keep_waiting()) {
-            if needs_broker(&script[at].statement) {
-                self.check_reachable()?;
-            }
-            if script[at].statement.is_read() {
-                self.read(&script[at], &keep_waiting)?;
-            } else {
-                let output = self.connection.statement(&script, at, &mut || keep_waiting());
-                self.print_change(&output.map_err(|e| self.failure(&e))?)?;
-            }
+        let outcome = (0..script.len()).try_for_each(|at| self.run(&script, at, &keep_waiting));
+        match self.signals.exit_code().filter(|_| !keep_waiting()) {
+            Some(code) => outcome.map_err(|failure| failure.with_exit_code(code)),
+            None => outcome,
         }
-        Ok(())
+    }
+
+    fn run(
+        &mut self,
+        script: &[Parsed],
+        at: usize,
+        keep_waiting: &dyn Fn() -> bool,
+    ) -> CommandResult {
+        let parsed = &script[at];
+        if !keep_waiting() {
+            return Err(interrupted(parsed, "the script was interrupted before this statement"));
+        }
+        self.check_reachable_for(&parsed.statement)?;
+        if parsed.statement.is_read() {
+            return self.read(parsed, keep_waiting);
+        }
+        let output = self.connection.statement(script, at, &mut || keep_waiting());
+        self.print_change(&output.map_err(|e| self.failure(&e))?)
+    }
+
+    /// SET and a query of files and constants need no broker.
+    fn check_reachable_for(&mut self, statement: &Statement) -> CommandResult {
+        match statement {
+            Statement::Set(_) => Ok(()),
+            Statement::OneOff { .. } => {
+                let mut names = inputs(statement).into_iter().map(|(name, _)| name);
+                let Some(name) = names.find(|name| !is_file(name)) else { return Ok(()) };
+                let explain = |unreachable: &str| {
+                    let why = format!("There is no file {name}, so the query needs a broker");
+                    name.contains('.').then(|| format!("{why}. {unreachable}"))
+                };
+                self.check_reachable().map_err(|failure| failure.map_message(explain))
+            }
+            _ => self.check_reachable(),
+        }
     }
 
     fn read(&mut self, parsed: &Parsed, keep_waiting: &dyn Fn() -> bool) -> CommandResult {
         let mut terminal = Terminal::new(self.json, keep_waiting);
-        self.connection.read(parsed, &mut terminal).map_err(|e| self.cluster.failure(&e))?;
-        terminal.finish()
+        match self.connection.read(parsed, &mut terminal) {
+            Err(e) if e.code != Code::INTR || terminal.wants_more() => {
+                Err(self.cluster.failure(&e))
+            }
+            // A signal is the normal end of a query with EMIT.
+            _ if terminal.is_interrupted && !matches!(parsed.statement, Statement::Select(_)) => {
+                Err(interrupted(parsed, "the query was interrupted, so its result is incomplete"))
+            }
+            _ => terminal.finish(),
+        }
     }
 
     /// The rows of RETURNING, or else the status.
@@ -135,11 +171,6 @@ impl Session {
     }
 }
 
-/// A query of files and constants needs none.
-fn needs_broker(statement: &Statement) -> bool {
-    match statement {
-        Statement::OneOff { .. } => !inputs(statement).iter().all(|(name, _)| is_file(name)),
-        Statement::Set(_) => false,
-        _ => true,
-    }
+fn interrupted(parsed: &Parsed, message: &str) -> Failure {
+    parsed.position.annotate(&Error::invalid_arg(message)).into()
 }

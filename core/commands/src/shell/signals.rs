@@ -3,19 +3,20 @@
 use crate::fail::{Failure, Result};
 use crate::stop;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, Ordering::SeqCst};
 use std::time::{Duration, Instant};
 
 /// Ctrl-C cancels the current query, and a second one within a second exits. SIGTERM shuts the
 /// session down gracefully.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Signals {
     interrupts: Arc<AtomicU32>,
     terminated: Arc<AtomicBool>,
+    last_number: Arc<AtomicI32>,
 }
 impl Signals {
     pub fn listen() -> Result<Signals> {
-        let signals = Signals { interrupts: Arc::default(), terminated: Arc::default() };
+        let signals = Signals::default();
         let shared = signals.clone();
         let runtime =
             wellhead::runtime().map_err(|e| Failure::new(format!("Cannot start threads: {e}")))?;
@@ -25,10 +26,11 @@ impl Signals {
             let mut last: Option<Instant> = None;
             loop {
                 let number = std::future::poll_fn(|cx| all.poll(cx)).await;
+                shared.last_number.store(number, SeqCst);
                 if stop::Signals::is_interrupt(number) {
-                    shared.interrupts.fetch_add(1, Ordering::Relaxed);
+                    shared.interrupts.fetch_add(1, SeqCst);
                 } else {
-                    shared.terminated.store(true, Ordering::Relaxed);
+                    shared.terminated.store(true, SeqCst);
                 }
                 if stop::Signals::is_hangup(number) {
                     continue;
@@ -42,11 +44,15 @@ impl Signals {
         });
         Ok(signals)
     }
-    pub fn interrupts(&self) -> u32 {
-        self.interrupts.load(Ordering::Relaxed)
+    /// 128 plus the number of the last signal, if there was one.
+    pub fn exit_code(&self) -> Option<i32> {
+        Some(self.last_number.load(SeqCst)).filter(|&number| number != 0).map(|number| 128 + number)
+    }
+    fn interrupts(&self) -> u32 {
+        self.interrupts.load(SeqCst)
     }
     pub fn shutdown_requested(&self) -> bool {
-        self.terminated.load(Ordering::Relaxed)
+        self.terminated.load(SeqCst)
     }
     /// Returns a predicate that holds until the next Ctrl-C or the end of the session.
     pub fn not_interrupted(&self) -> impl Fn() -> bool + use<> {

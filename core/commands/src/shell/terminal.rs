@@ -18,6 +18,8 @@ pub struct Terminal<'a> {
     rows: Option<Rows>,
     types: Vec<SqlType>,
     is_live: bool,
+    /// Whether a signal has stopped the query.
+    pub is_interrupted: bool,
     warnings: Vec<String>,
     /// It stops the query. It is kept apart from the query's error, because it has an exit code.
     failure: Option<Failure>,
@@ -25,8 +27,8 @@ pub struct Terminal<'a> {
 
 impl<'a> Terminal<'a> {
     pub fn new(json: bool, keep_waiting: &'a dyn Fn() -> bool) -> Terminal<'a> {
-        let (rows, types, is_live, warnings, failure) = Default::default();
-        Terminal { json, keep_waiting, rows, types, is_live, warnings, failure }
+        let (rows, types, is_live, is_interrupted, warnings, failure) = Default::default();
+        Terminal { json, keep_waiting, rows, types, is_live, is_interrupted, warnings, failure }
     }
 
     pub fn finish(self) -> CommandResult {
@@ -48,7 +50,7 @@ impl RowSink for Terminal<'_> {
             Some(rows) => rows,
             none => none.insert(Rows::new(&chunk.schema, self.json)?),
         };
-        let printed = rows.more(chunk, u64::MAX);
+        let printed = rows.add(chunk);
         self.record(printed);
         Ok(())
     }
@@ -65,7 +67,8 @@ impl RowSink for Terminal<'_> {
     fn wants_more(&mut self) -> bool {
         let flushed = self.rows.as_mut().filter(|_| self.is_live).map_or(Ok(()), Rows::flush);
         self.record(flushed);
-        (self.keep_waiting)() && self.failure.is_none()
+        self.is_interrupted |= !(self.keep_waiting)();
+        !self.is_interrupted && self.failure.is_none()
     }
 
     fn set_live(&mut self, _is_table: bool) {
@@ -84,17 +87,24 @@ impl RowSink for Terminal<'_> {
     }
 }
 
-/// Gives dates and times in milliseconds the form of those in microseconds, which is ISO 8601.
+/// Converts dates and times in milliseconds to ISO 8601, the form of those in microseconds.
 fn times_as_text(chunk: &Chunk, types: &[SqlType]) -> Result<Chunk> {
     let (mut fields, mut columns) = (chunk.schema.fields().to_vec(), chunk.columns.clone());
-    for (at, field) in fields.iter_mut().enumerate().filter(|(_, f)| f.ty == Type::Timestamp) {
-        let (from, to) = match types.get(at) {
-            Some(SqlType::Date) => (SqlType::Date, SqlType::String),
-            _ => (SqlType::Timestamp, SqlType::PgTimestampTz),
+    let as_text = |ty: &SqlType| (*ty == SqlType::Timestamp).then_some(Type::String);
+    for (at, field) in fields.iter_mut().enumerate() {
+        let (column, ty) = (col(&field.name), SqlType::from(&field.ty).lower(&as_text));
+        let convert = |from, to| Postgres::default().convert(Typed::new(column.clone(), from), to);
+        let text = match (&field.ty, types.get(at)) {
+            (unchanged, _) if *unchanged == ty => continue,
+            (Type::Timestamp, Some(SqlType::Date)) => {
+                convert(SqlType::Date, &SqlType::String)?.expr
+            }
+            (Type::Timestamp, _) => convert(SqlType::Timestamp, &SqlType::PgTimestampTz)?.expr,
+            // An array, a struct or a map with times.
+            _ => column.cast(ty.clone()),
         };
-        let text = Postgres::default().convert(Typed::new(col(&field.name), from), &to)?;
-        columns[at] = Bound::new(&text.expr, &chunk.schema)?.eval(chunk)?;
-        field.ty = Type::String;
+        columns[at] = Bound::new(&text, &chunk.schema)?.eval(chunk)?;
+        field.ty = ty;
     }
     Ok(chunk.replace(Schema::new(fields, chunk.schema.key_len())?, columns))
 }
