@@ -62,7 +62,7 @@ func TestSQLErrorsHavePositionsAndChangeNothing(t *testing.T) {
 		"SELECT n,\n usr FROM clicks":                  {`did you mean "user"? (line 2, column 2)`},
 		"SELEC n FROM clicks":                          {"did you mean SELECT?", "line 1, column 1"},
 		"CREATE STREAM s WITH (format = 'avr')":        {"did you mean 'avro'?"},
-		"SHOW TOPICS":                                  {"wellhead sql"},
+		"SHOW TOPICS":                                  {"only supported on a connection"},
 		"INSERT INTO clicks SELECT n FROM clicks":      {`"user"`},
 		"SELECT n FROM clicks LIMIT 3":                 {"LIMIT is only supported at the prompt"},
 		"CREATE TABLE t AS SELECT user, n FROM clicks": {"t would be a stream"},

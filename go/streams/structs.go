@@ -85,9 +85,8 @@ func Marshal(v any) ([]byte, error) {
 	return structs.Rename(text, reflect.TypeOf(v), column), nil
 }
 
-// Unmarshal decodes the value of a JSON record, or a row of a kafka.SQLResult. It is like
-// json.Unmarshal, but names match regardless of underscores, and time.Time also reads the
-// milliseconds that sinks write.
+// Unmarshal decodes the value of a JSON record. It is like json.Unmarshal, but names match
+// regardless of underscores, and time.Time also reads the milliseconds that sinks write.
 //
 // It fails if a field has no column or cannot hold a null, unless the field's json tag has
 // omitzero or omitempty.

@@ -46,7 +46,7 @@ impl Fixture {
     }
     fn sql(&self, text: &str) -> Result<String, String> {
         self.write("script.sql", text);
-        self.run(&["sql", "--memory-limit", "16MB", "-f", "script.sql"])
+        self.run(&["shell", "--memory-limit", "16MB", "-f", "script.sql"])
     }
 }
 
@@ -85,14 +85,12 @@ fn the_default_memory_limit_follows_cgroups_and_rlimits() {
 #[test]
 fn wide_rows_are_sorted_within_the_memory_limit() {
     let f = Fixture::new();
-    let rows =
-        "SELECT value AS id, repeat(md5(CAST(value AS string)), 2000) AS page FROM range(400)";
-    f.run(&["sql", "-e", &format!("COPY ({rows}) TO 'pages.parquet'")]).unwrap();
-    let create = f.run(&["load", "pages.parquet"]).unwrap();
+    let rows = "SELECT value AS id, repeat(md5(CAST(value AS text)), 2000) AS page FROM range(400)";
+    f.run(&["shell", "-c", &format!("COPY ({rows}) TO 'pages.parquet'")]).unwrap();
+    f.run(&["load", "pages.parquet"]).unwrap();
     // The option `type` selects our own reader of files.
     for source in ["pages", "'pages.parquet'", "'pages.parquet' WITH (type = 'id=int')"] {
-        let sort =
-            format!("{create} COPY (SELECT * FROM {source} ORDER BY id DESC) TO 'out.parquet'");
+        let sort = format!("COPY (SELECT * FROM {source} ORDER BY id DESC) TO 'out.parquet'");
         assert_eq!(f.sql(&sort), Ok(r#"{"count":400}"#.to_owned()), "{source}");
     }
     let join = "SELECT a.page < b.page FROM 'pages.parquet' a JOIN 'pages.parquet' b USING (id)";
@@ -119,9 +117,8 @@ fn long_queries_have_flat_plans() {
         (format!("SELECT max({}) AS v FROM 't.csv'", sum(1000)), "2000"),
         (format!("SELECT ({short} - x * 3) / 2 || 'a' AS v FROM 't.csv' LIMIT 1"), "\"9.25a\""),
         (format!("SELECT count({short} + x) AS v FROM 't.csv'"), "1"),
-        (format!("SELECT count({} + {short} - 40) AS v FROM 't.csv'", i64::MAX - 30), "1"),
         (format!("SELECT {short} + 1 AS v FROM 't.csv' GROUP BY {short} LIMIT 1"), "21"),
-        (format!("SELECT make_array(1){} AS v", " || make_array()".repeat(16)), "[1]"),
+        (format!("SELECT ARRAY[1]{} AS v", " || ARRAY[]::bigint[]".repeat(16)), "[1]"),
         (format!("SELECT sum(c0) AS v FROM ({unions})"), "4950"),
         (format!("SELECT {}1{} AS v", "abs(".repeat(100), ")".repeat(100)), "1"),
         (format!("SELECT (n = 1){} AS v FROM 't.csv' LIMIT 1", between.repeat(40)), "true"),
@@ -130,6 +127,9 @@ fn long_queries_have_flat_plans() {
     ] {
         assert_eq!(f.sql(&query), Ok(format!("{{\"v\":{want}}}")), "{query}");
     }
+    // Regrouped terms would not overflow.
+    let overflow = f.sql(&format!("SELECT {} + {short} - 40 FROM 't.csv'", i64::MAX - 30));
+    assert!(overflow.unwrap_err().contains("overflow"));
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn refusals_name_their_limit() {
     let f = Fixture::new();
     for (select, want) in [
         ("cardinality(range(0, 20000000))".to_owned(), "memory limit of 16 MB"),
-        ("array_repeat('a', n * 10000000) FROM 't.csv'".to_owned(), "memory limit of 16 MB"),
+        ("range(0, n * 10000000) FROM 't.csv'".to_owned(), "memory limit of 16 MB"),
         (
             format!("1 FROM 't.csv' GROUP BY CUBE({})", list(13, ",", |i| format!("n + {i}"))),
             "4096 grouping sets",
@@ -192,7 +192,7 @@ fn deleting_the_registry_needs_force() {
     f.run(&["topic", "create", "_schemas", "-p", "1", "-c", "cleanup.policy=compact"]).unwrap();
     assert!(f.run(&["topic", "delete", "other", "_schemas"]).unwrap_err().contains("--force"));
     let drop = "CREATE STREAM s (a int) WITH (topic = '_schemas'); DROP STREAM s DELETE TOPIC";
-    assert!(f.sql(drop).unwrap_err().contains("--force"));
+    assert!(f.sql(drop).unwrap_err().contains("_schemas is internal"));
     f.run(&["topic", "delete", "other", "_schemas", "--force"]).unwrap();
 }
 

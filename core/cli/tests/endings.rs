@@ -72,7 +72,7 @@ const PRINTING: &[&[&str]] = &[
     &["consume", "t", "-e"],
     &["consume", "t", "-e", "--json"],
     &["consume", "t", "-G", "h", "-c", "1"],
-    &["sql", "-e", "SHOW TOPICS"],
+    &["shell", "-c", "SHOW TOPICS"],
     &["bench", "produce", "-n", "10"],
     &["completions", "bash"],
     &["--help"],
@@ -119,7 +119,7 @@ fn a_closed_standard_error_changes_no_exit_code() {
         &["group", "delete", "none"],
         &["produce", "t", "/nowhere/at/all"],
         &["consume", "none", "-e"],
-        &["sql", "-e", "SELECT * FROM none"],
+        &["shell", "-c", "SELECT * FROM none"],
     ] {
         let full = File::options().write(true).open("/dev/full").expect("Linux has it");
         let o = s.command(args).stderr(full).output().expect("it runs");
@@ -338,7 +338,7 @@ fn unbounded_input_uses_bounded_memory() {
     signal(&child, "-INT");
     assert_eq!(child.wait().expect("it ends").code(), Some(130));
     let o = s
-        .command(&["sql"])
+        .command(&["shell"])
         .stdin(File::open("/dev/zero").expect("Linux has it"))
         .output()
         .expect("it runs");
@@ -393,9 +393,13 @@ fn each_missing_name_is_reported() {
 fn non_utf8_arguments_are_usage_errors() {
     use std::os::unix::ffi::OsStrExt;
     let bad = std::ffi::OsStr::from_bytes(b"\xff");
-    for args in
-        [&["topic", "create"][..], &["produce"], &["consume"], &["group", "delete"], &["sql", "-e"]]
-    {
+    for args in [
+        &["topic", "create"][..],
+        &["produce"],
+        &["consume"],
+        &["group", "delete"],
+        &["shell", "-c"],
+    ] {
         let o =
             Command::new(BIN).args(args).arg(bad).stdin(Stdio::null()).output().expect("it runs");
         assert!(

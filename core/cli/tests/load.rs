@@ -32,14 +32,17 @@ impl Desk {
         std::fs::write(&path, bytes).expect("a file");
         path.display().to_string()
     }
-    fn run(&self, args: &[&str]) -> Output {
+    fn command(&self, args: &[&str]) -> Command {
         let mut c = Command::new(BIN);
         c.args(args)
             .env("WELLHEAD_BOOTSTRAP", &self.server.address)
             .env("WELLHEAD_SQL_CACHE_DIR", self.dir.path().join("cache"))
             .current_dir(self.dir.path())
             .stdin(Stdio::null());
-        c.output().expect("it ends")
+        c
+    }
+    fn run(&self, args: &[&str]) -> Output {
+        self.command(args).output().expect("it ends")
     }
     /// Returns stdout and stderr.
     fn ok(&self, args: &[&str]) -> (String, String) {
@@ -59,7 +62,7 @@ impl Desk {
         output
     }
     fn select(&self, query: &str) -> String {
-        self.ok(&["sql", "--json", "-e", query]).0.replace('\n', "")
+        self.ok(&["shell", "-c", query]).0.replace('\n', "")
     }
     fn values(&self, topic: &str) -> Vec<String> {
         let mut all: Vec<String> =
@@ -97,9 +100,8 @@ fn a_file_becomes_a_topic_that_sql_reads() {
     );
     let asked = desk
         .ok(&[
-            "sql",
-            "--json",
-            "-e",
+            "shell",
+            "-c",
             &format!("{statement} SELECT city, people FROM cities WHERE people > 100000"),
         ])
         .0;
@@ -181,10 +183,10 @@ fn produce_takes_lines_of_other_systems() {
         desk.ok(&["produce", topic, &file]);
         assert_eq!(desk.values(topic), ["Oslo,2", "Tromsø,1"], "{topic}");
         let asked = format!(
-            "CREATE STREAM {topic} (city string, n int) WITH (format = 'csv'); SELECT n FROM \
+            "CREATE STREAM {topic} (city text, n int) WITH (format = 'csv'); SELECT n FROM \
              {topic} WHERE city = 'Tromsø'"
         );
-        assert_eq!(desk.ok(&["sql", "--json", "-e", &asked]).0, "{\"n\":1}\n", "{topic}");
+        assert_eq!(desk.ok(&["shell", "-c", &asked]).0, "{\"n\":1}\n", "{topic}");
     }
     // With another delimiter the bytes are taken as they are.
     let file = desk.file("raw", b"a\r\n;b\r\n;");
@@ -243,18 +245,18 @@ fn a_lossy_guess_is_refused_by_every_command() {
     for args in [
         &["load", "t.csv"][..],
         &["load", "t.csv", "--dry-run"],
-        &["sql", "-e", "SELECT * FROM 't.csv'"],
+        &["shell", "-c", "SELECT * FROM 't.csv'"],
     ] {
         assert!(desk.refused(args).contains("with the option skip"), "{args:?}");
     }
     for args in [
         &["load", "t.csv", "--strict=false"][..],
         &["load", "t.csv", "--json", "--strict=false"],
-        &["sql", "-e", "SELECT * FROM 't.csv' WITH (strict = false)"],
+        &["shell", "-c", "SELECT * FROM 't.csv' WITH (strict = false)"],
     ] {
         assert!(desk.ok(args).1.contains("above the table"), "{args:?}");
     }
-    assert_eq!(desk.ok(&["sql", "-e", "SELECT * FROM 't.csv' WITH (skip = 1)"]).1, "");
+    assert_eq!(desk.ok(&["shell", "-c", "SELECT * FROM 't.csv' WITH (skip = 1)"]).1, "");
 
     desk.file("gaps.csv", b"id,ts\n1,1700000000\n2,\n");
     let output = desk.ok(&["load", "gaps.csv", "--time", "ts", "--strict=false"]).1;
@@ -285,13 +287,13 @@ fn a_fault_in_the_last_file_keeps_the_first_from_loading() {
 #[test]
 fn parquet_with_int96_or_a_faulty_footer() {
     let desk = Desk::new();
-    let select = |sql: &str| desk.ok(&["sql", "--json", "-e", sql]).0.replace('\n', "");
     desk.file("spark.parquet", include_bytes!("../../files/vectors/int96.parquet"));
-    for time in ["at", "s.t", "l[0]", "m['k']"] {
-        let years = select(&format!("SELECT year({time}) AS y FROM 'spark.parquet'"));
+    for time in ["at", "s.t", "l[1]", "m['k']"] {
+        let years =
+            desk.select(&format!("SELECT extract(year FROM {time}) AS y FROM 'spark.parquet'"));
         assert_eq!(years, r#"{"y":2024}{"y":9999}{"y":1}"#, "{time}");
     }
-    let texts = select("SELECT at FROM 'spark.parquet' WITH (type = 'at=string')");
+    let texts = desk.select("SELECT at FROM 'spark.parquet' WITH (type = 'at=string')");
     assert!(texts.contains("9999-12-31"), "{texts}");
     desk.ok(&["load", "spark.parquet"]);
     let last = desk.values("spark").pop().expect("three rows");
@@ -303,8 +305,46 @@ fn parquet_with_int96_or_a_faulty_footer() {
         include_bytes!("../../files/vectors/private-field.parquet"),
     ] {
         desk.file("old.parquet", bytes);
-        assert_eq!(select("SELECT * FROM 'old.parquet'"), r#"{"id":1}{"id":2}{"id":3}"#);
+        assert_eq!(desk.select("SELECT * FROM 'old.parquet'"), r#"{"id":1}{"id":2}{"id":3}"#);
         assert!(desk.ok(&["load", "--dry-run", "old.parquet"]).1.contains("3 rows"));
+    }
+}
+
+#[test]
+fn the_printed_statement_reads_each_inferred_type() {
+    let desk = Desk::new();
+    let csv = "id,ok,x,Big Name,select,day,at,price,none\n\
+        9007199254740993,true,0.1,Tromsø,007,2024-03-31,2024-01-01 10:00:00.123,1.5,\n";
+    let row = concat!(
+        r#"{"id":9007199254740993,"ok":true,"x":0.1,"Big Name":"Tromsø","select":"007","#,
+        r#""day":"2024-03-31","at":"2024-01-01T10:00:00.123000Z","price":1.50,"none":null}"#
+    );
+    desk.file("t.csv", csv.as_bytes());
+    // These are printed as they are written.
+    let json = concat!(
+        r#"{"at":"2024-01-01T10:00:00.000123Z","ints":[9007199254740993],"floats":[0.5],"#,
+        r#""texts":["a"],"times":["2024-01-01T10:00:00.123Z"],"lists":[[1],[2]],"#,
+        r#""object":{"B c":9007199254740993},"objects":[{"a":1}],"mixed":[1,"a"],"empty":[]}"#
+    );
+    desk.file("t.json", json.as_bytes());
+    let columns = r"SELECT '\x01ff'::bytea AS bytes, 1.50::numeric(6,2) AS price,
+        ARRAY[1.50::numeric(6,2)] AS prices, ARRAY['\x01'::bytea] AS parts";
+    desk.select(&format!("COPY ({columns}) TO 't.parquet'"));
+    let parquet = r#"{"bytes":"Af8=","price":1.50,"prices":[1.50],"parts":["AQ=="]}"#;
+
+    let cases = [
+        ("t.csv --type price=decimal(6,2)", row),
+        ("t.csv --type price=decimal(6,2) --format csv --key x", row),
+        ("t.csv --type price=decimal(6,2) --key id --time at", row),
+        ("t.csv --type price=decimal(6,2) --key day --time day", row),
+        ("t.json", json),
+        ("t.parquet", parquet),
+    ];
+    for (n, (options, expected)) in cases.into_iter().enumerate() {
+        let load = format!("load -t t{n} {options}");
+        let (create, _) = desk.ok(&load.split(' ').collect::<Vec<_>>());
+        let (rows, warnings) = desk.ok(&["shell", "-c", &format!("{create} SELECT * FROM t{n}")]);
+        assert_eq!((rows.trim(), &*warnings), (expected, ""), "{create}");
     }
 }
 
@@ -324,8 +364,11 @@ fn the_printed_statement_gives_rows_the_times_of_the_load() {
         assert!(output.contains(&format!("ts: {unit} since 1970")), "{output}");
         assert_eq!(desk.ok(&load).0, create, "also for a file that is loaded already");
         let sql = format!("{create} SELECT count(*) AS n FROM {topic} GROUP BY TUMBLE('10s')");
-        let rows = desk.ok(&["sql", "--json", "-e", &sql]).0;
-        assert!(rows.contains("1700000010000") && rows.contains(r#""n":2"#), "{create}{rows}");
+        let rows = desk.ok(&["shell", "-c", &sql]).0;
+        assert!(
+            rows.contains("2023-11-14T22:13:30") && rows.contains(r#""n":2"#),
+            "{create}{rows}"
+        );
     }
 }
 
@@ -334,14 +377,15 @@ fn a_loaded_topic_needs_no_declaration_and_its_deletion_purges_the_scan_cache() 
     let desk = Desk::new();
     desk.file("t.csv", format!("day\n{}", "2024-03-31\n".repeat(1100)).as_bytes());
     let cached_files = || std::fs::read_dir(desk.dir.path().join("cache")).unwrap().count();
-    let query = "SELECT max(month(day)) AS n FROM t";
+    let query = "SELECT max(extract(month FROM day)) AS n FROM t";
     for deletion in [
         &["load", "t.csv", "--replace"][..],
         &["topic", "delete", "t"],
-        &["sql", "-e", "CREATE STREAM t (day date); DROP STREAM t DELETE TOPIC"],
+        &["shell", "-c", "CREATE STREAM t (day date); DROP STREAM t DELETE TOPIC"],
     ] {
         desk.ok(&["load", "t.csv", "-p", "1"]);
-        assert_eq!(desk.ok(&["sql", "--cache", "on", "-e", query]).0, "{\"n\":3}\n");
+        let cached = desk.command(&["shell", "-c", query]).env("WELLHEAD_SQL_CACHE", "on").output();
+        assert_eq!(cached.expect("it ends").stdout, b"{\"n\":3}\n");
         assert_eq!(cached_files(), 1);
         desk.ok(deletion);
         assert_eq!(cached_files(), 0, "{deletion:?}");
@@ -353,7 +397,7 @@ fn an_append_is_reported_and_a_failed_replacement_changes_nothing() {
     let desk = Desk::new();
     desk.file("t.csv", b"n\n1\n");
     desk.file("cut.parquet", b"PAR1");
-    let count = || desk.ok(&["sql", "-e", "SELECT count(*) AS n FROM t"]).0;
+    let count = || desk.ok(&["shell", "-c", "SELECT count(*) AS n FROM t"]).0;
     assert!(!desk.ok(&["load", "t.csv"]).1.contains("appended"));
     desk.file("more.csv", b"n\n2\n");
     assert!(desk.ok(&["load", "more.csv", "-t", "t"]).1.contains("appended"));
@@ -396,7 +440,7 @@ fn times_keep_their_digits_or_are_refused() {
     let output = desk.refused(&["load", "t.csv", "-t", "c", "--format", "csv"]);
     assert!(output.contains("below a millisecond"), "{output}");
 
-    desk.ok(&["sql", "-e", "COPY (SELECT * FROM 't.csv') TO 't.parquet'"]);
+    desk.ok(&["shell", "-c", "COPY (SELECT * FROM 't.csv') TO 't.parquet'"]);
     desk.file("t.json", b"{\"at\":\"2024-01-01T10:00:00.000123Z\",\"n\":1}");
     let script =
         "CREATE TABLE kept (at timestamptz, n int); INSERT INTO kept SELECT * FROM 't.csv';
@@ -436,9 +480,7 @@ fn a_load_uses_the_types_of_its_topic() {
 fn a_script_with_carriage_returns_runs() {
     let desk = Desk::new();
     desk.file("mac.sql", b"-- first\rSELECT 1 AS n;\r-- second\rSELECT 2 AS n;\r");
-    for command in ["sql", "shell"] {
-        assert_eq!(desk.ok(&[command, "--json", "-f", "mac.sql"]).0, "{\"n\":1}\n{\"n\":2}\n");
-    }
+    assert_eq!(desk.ok(&["shell", "-f", "mac.sql"]).0, "{\"n\":1}\n{\"n\":2}\n");
 }
 
 #[test]
@@ -457,7 +499,7 @@ fn the_files_of_a_load_share_their_types_and_keep_them() {
     assert!(!output.contains("widened") && !output.contains("mixed types"), "{output}");
 
     let query = "SELECT zip, sum(amount) AS total FROM sales GROUP BY zip ORDER BY total";
-    let totals = desk.ok(&["sql", "--json", "-e", query]).0.replace('\n', "");
+    let totals = desk.ok(&["shell", "-c", query]).0.replace('\n', "");
     assert_eq!(totals, r#"{"zip":"01234","total":1}{"zip":"12345","total":30}"#);
 }
 
@@ -481,6 +523,6 @@ fn a_file_that_was_loaded_alone_is_not_loaded_again_with_others() {
 
     desk.ok(&["load", "sales-*.csv", "-t", "sales", "--replace"]);
     let query = "SELECT count(*) AS n FROM sales WHERE zip = '12345'";
-    assert_eq!(desk.ok(&["sql", "--json", "-e", query]).0, "{\"n\":2}\n");
+    assert_eq!(desk.ok(&["shell", "-c", query]).0, "{\"n\":2}\n");
     assert!(!desk.ok(&["load", "sales-*.csv", "-t", "sales"]).1.contains("mixed types"));
 }

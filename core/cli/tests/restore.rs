@@ -245,12 +245,12 @@ fn a_cluster_is_restored_with_its_groups_queues_and_paused_queries() {
     source.run("consume t local -G readers -o beginning -c 5");
     source.run("consume t -G jobs --share -c 4");
     let total = |server: &Server| {
-        command(&server.address, "--json sql --server", "SELECT n FROM totals WHERE k = 'a';")
+        command(&server.address, "--json shell", "SELECT n FROM totals WHERE k = 'a';")
     };
     source.feed(
-        "sql --server",
-        "CREATE STREAM t (k string, n int); \
-         CREATE TABLE totals AS SELECT k, sum(n) AS n FROM t GROUP BY k;",
+        "shell",
+        "CREATE STREAM t (k text, n int); \
+         CREATE MATERIALIZED VIEW totals AS SELECT k, sum(n) AS n FROM t GROUP BY k;",
     );
     wait_for("the total", || total(&source).as_deref() == Ok("{\"n\":6}\n"));
     source.stop();
@@ -268,7 +268,7 @@ fn a_cluster_is_restored_with_its_groups_queues_and_paused_queries() {
     target.fails(&format!("cluster restore --cluster {cluster}"), "must be empty");
     assert!(target.run("user list").contains("ann"));
     assert!(target.run("topic describe local").contains("12345"));
-    assert!(target.feed("sql --server", "SHOW QUERIES;").contains("paused"));
+    assert!(target.feed("shell", "SHOW QUERIES;").contains("paused"));
     // These records reuse the offsets that the groups had passed.
     target.feed("produce t", "{\"k\":\"a\",\"n\":10}\n{\"k\":\"a\",\"n\":20}\n");
     target.feed("produce local", "new\n");
@@ -277,7 +277,7 @@ fn a_cluster_is_restored_with_its_groups_queues_and_paused_queries() {
     read.sort_unstable();
     assert_eq!(read, ["local:0", "t:6", "t:7"]);
     assert_eq!(target.run("consume t -G jobs --share -c 2 -f %o,"), "6,7,");
-    target.feed("sql --server", "RESUME totals;");
+    target.feed("shell", "RESUME totals;");
     wait_for("the rebuilt total", || total(&target).as_deref() == Ok("{\"n\":33}\n"));
 }
 
@@ -422,9 +422,7 @@ fn a_moved_directory_uploads_only_after_a_claim() {
 
 fn await_row(server: &Server, table: &str, expected: i64) {
     let (query, row) = (format!("SELECT n FROM {table} WHERE k = 'a';"), json!({ "n": expected }));
-    wait_for(table, || {
-        command(&server.address, "--json sql --server", &query) == Ok(format!("{row}\n"))
-    });
+    wait_for(table, || command(&server.address, "--json shell", &query) == Ok(format!("{row}\n")));
 }
 
 /// A node whose topic `t` had one record, and is deleted.
@@ -432,25 +430,25 @@ fn with_deleted_source(world: &World, queries: &str, tables: &[&str]) -> Server 
     let server = world.serve("node", &[]);
     server.run(&format!("topic create t {TIERED} -c wellhead.tier.interval.ms=1"));
     server.feed("produce t", "{\"k\":\"a\",\"n\":100}\n");
-    server.feed("sql --server", &format!("CREATE STREAM t (k string, n int); {queries}"));
+    server.feed("shell", &format!("CREATE STREAM t (k text, n int); {queries}"));
     tables.iter().for_each(|table| await_row(&server, table, 100));
     server.await_upload("t", 1);
     server.run("topic delete t");
     server
 }
 
-const TOTALS: &str = "CREATE TABLE totals AS SELECT k, sum(n) AS n FROM t GROUP BY k;";
+const TOTALS: &str = "CREATE MATERIALIZED VIEW totals AS SELECT k, sum(n) AS n FROM t GROUP BY k;";
 
 #[test]
 fn the_queries_of_a_restored_topic_count_its_records_once_wherever_the_command_ends() {
     let (world, tables) = (World::new(), ["totals", "chained", "paused"]);
     let queries = format!(
         "{TOTALS} CREATE STREAM big AS SELECT k, n FROM t WHERE n > 0; \
-         CREATE TABLE chained AS SELECT k, sum(n) AS n FROM big GROUP BY k; \
-         CREATE TABLE paused AS SELECT k, sum(n) AS n FROM t GROUP BY k;"
+         CREATE MATERIALIZED VIEW chained AS SELECT k, sum(n) AS n FROM big GROUP BY k; \
+         CREATE MATERIALIZED VIEW paused AS SELECT k, sum(n) AS n FROM t GROUP BY k;"
     );
     let server = with_deleted_source(&world, &queries, &tables);
-    server.feed("sql --server", "PAUSE paused;");
+    server.feed("shell", "PAUSE paused;");
     let plan = server.run("topic restore t");
     assert!(plan.contains("are rebuilt") && tables.iter().all(|t| plan.contains(t)), "{plan}");
 
@@ -472,7 +470,7 @@ fn the_queries_of_a_restored_topic_count_its_records_once_wherever_the_command_e
     let server = world.serve("node", &[]);
     server.run("topic restore t --execute");
     server.feed("produce t", "{\"k\":\"a\",\"n\":1}\n");
-    server.feed("sql --server", "RESUME paused;");
+    server.feed("shell", "RESUME paused;");
     for table in tables {
         await_row(&server, table, 101);
         let versions = server.run(&format!("consume {table} -e"));
@@ -488,12 +486,12 @@ fn the_deleted_sources_of_one_query_are_restored_one_after_another() {
     for topic in topics {
         server.run(&format!("topic create {topic} {TIERED}"));
         server.feed(&format!("produce {topic}"), "{\"k\":\"a\",\"n\":100}\n");
-        server.feed("sql --server", &format!("CREATE STREAM {topic} (k string, n int);"));
+        server.feed("shell", &format!("CREATE STREAM {topic} (k text, n int);"));
         server.await_upload(topic, 1);
     }
     server.feed(
-        "sql --server",
-        "CREATE TABLE totals AS SELECT k, sum(n) AS n \
+        "shell",
+        "CREATE MATERIALIZED VIEW totals AS SELECT k, sum(n) AS n \
          FROM (SELECT k, n FROM t UNION ALL SELECT k, n FROM u) AS two GROUP BY k;",
     );
     await_row(&server, "totals", 200);
@@ -512,7 +510,7 @@ fn a_topic_is_not_restored_while_a_query_would_count_it_twice() {
     let server = with_deleted_source(&world, &query, &["totals"]);
     server.fails("topic restore t --execute", "the table totals has backfill = false");
     server.run("topic restore t --as u --execute");
-    server.feed("sql --server", "DROP TABLE totals;");
+    server.feed("shell", "DROP MATERIALIZED VIEW totals;");
     server.run("topic restore t --execute");
 }
 
@@ -522,11 +520,11 @@ fn a_chain_with_an_untiered_stream_survives_one_restore_after_another() {
     let mut server = world.serve("0", &[]);
     server.run(&format!("topic create t {TIERED}"));
     server.feed(
-        "sql --server",
-        "CREATE STREAM t (k string, n int); \
+        "shell",
+        "CREATE STREAM t (k text, n int); \
          CREATE STREAM big AS SELECT k, n FROM t WHERE n > 0; \
-         CREATE TABLE direct AS SELECT k, sum(n) AS n FROM t GROUP BY k; \
-         CREATE TABLE chained AS SELECT k, sum(n) AS n FROM big GROUP BY k;",
+         CREATE MATERIALIZED VIEW direct AS SELECT k, sum(n) AS n FROM t GROUP BY k; \
+         CREATE MATERIALIZED VIEW chained AS SELECT k, sum(n) AS n FROM big GROUP BY k;",
     );
     for round in 1..=3 {
         server.feed("produce t", "{\"k\":\"a\",\"n\":10}\n");
@@ -540,7 +538,7 @@ fn a_chain_with_an_untiered_stream_survives_one_restore_after_another() {
         server = world.serve(&round.to_string(), &[]);
         server.run("cluster restore --execute");
         fs::remove_dir_all(source).unwrap();
-        server.feed("sql --server", "RESUME big; RESUME direct; RESUME chained;");
+        server.feed("shell", "RESUME big; RESUME direct; RESUME chained;");
     }
 }
 

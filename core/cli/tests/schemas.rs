@@ -47,7 +47,8 @@ fn a_file_goes_in_as_avro_and_comes_back() {
         .expect("a file");
     let (code, _, output) = desk.run(None, &["load", "sales.csv", "--format", "avro"]);
     assert!(code != 0 && output.contains("--registry"), "{output}");
-    ok(None, &["load", "sales.csv", "--format", "avro", "--registry", &url, "-p", "1"]);
+    let create =
+        ok(None, &["load", "sales.csv", "--format", "avro", "--registry", &url, "-p", "1"]);
 
     let rows = [
         "{\"id\":1,\"city\":\"Oslo\",\"price\":2.5}",
@@ -58,20 +59,22 @@ fn a_file_goes_in_as_avro_and_comes_back() {
     assert!(whole.contains("\"value\":{\"city\":\"Oslo\""), "{whole}");
     assert!(!ok(None, &["consume", "sales", "-e"]).contains('{'), "without a registry it is bytes");
 
-    let text =
-        "CREATE STREAM sales WITH (format = 'avro'); SELECT city, price FROM sales ORDER BY id";
+    let text = "CREATE TEMPORARY STREAM sales WITH (format = 'avro');
+        SELECT city, price FROM sales ORDER BY id";
     let answer = ["{\"city\":\"Oslo\",\"price\":2.5}", "{\"city\":\"Rome\",\"price\":null}"];
-    assert_eq!(ok(Some(&url), &["sql", "-e", text]).lines().collect::<Vec<_>>(), answer);
-    let (code, _, output) = desk.run(None, &["sql", "-e", text]);
+    assert_eq!(ok(Some(&url), &["shell", "-c", text]).lines().collect::<Vec<_>>(), answer);
+    let (code, _, output) = desk.run(None, &["shell", "-c", text]);
     assert!(code != 0 && output.contains("registry = "), "{output}");
+    let declared = format!("{create} SELECT city, price FROM sales ORDER BY id");
+    assert_eq!(ok(None, &["shell", "-c", &declared]).lines().collect::<Vec<_>>(), answer);
 
     // A broker that the session opens itself has its registry with it.
     let Desk { broker, dir } = desk;
     broker.close().expect("closed");
     let mut c = Command::new(BIN);
-    c.args(["sql", "--data"])
+    c.arg("shell")
         .arg(dir.path().join("data"))
-        .args(["-e", text])
+        .args(["-c", text])
         .env_remove("WELLHEAD_REGISTRY")
         .stdin(Stdio::null());
     let o = c.output().expect("it ends");

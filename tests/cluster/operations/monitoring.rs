@@ -48,7 +48,7 @@ fn node_with_a_pipeline(folder: &std::path::Path) -> Cluster {
     let script = "CREATE STREAM a (n int) WITH (partitions = 1);
         CREATE STREAM b AS SELECT n FROM a;
         CREATE SINK c FROM b WITH (connection = 'lake');";
-    let created = command(&cluster.servers(), "sql --server", script);
+    let created = command(&cluster.servers(), "shell", script);
     assert!(created.ok, "{created:?}");
     let request = "POST /topics/a HTTP/1.0\r\nContent-Type: application/x-ndjson\r\n\
                    Content-Length: 7\r\n\r\n{\"n\":1}";

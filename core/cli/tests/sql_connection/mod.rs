@@ -16,7 +16,7 @@ fn last_column(chunks: &[Chunk]) -> Vec<i64> {
 fn a_connection_reads_its_writes_and_releases_its_directory() {
     let (dir, none) = (tempfile::tempdir().unwrap(), Parameters::new());
     let mut db = Connection::open(dir.path().to_str().unwrap()).unwrap();
-    let script = "CREATE STREAM sales (city string, amount int) WITH (partitions = 1);
+    let script = "CREATE STREAM sales (city text, amount int) WITH (partitions = 1);
         CREATE MATERIALIZED VIEW totals AS SELECT city, sum(amount) AS n FROM sales GROUP BY city";
     db.execute(script, &none).unwrap();
     let sets = [2, 5].map(|amount| Parameters::new().with("Oslo").with(amount));

@@ -9,4 +9,6 @@ mod produce;
 mod projection;
 mod security;
 mod shared;
+#[cfg(feature = "pipelines")]
+mod stream;
 mod topics_come_and_go;
