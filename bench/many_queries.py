@@ -25,7 +25,7 @@ GROUPS = 6_000
 TIMEOUT_S = 1800
 
 SELECT = """SELECT i, length(max(repeat(repeat(item, 100), 100))) AS bytes, count(*) AS n
-    FROM orders, UNNEST(generate_series(low, high)) AS u(i) GROUP BY i"""
+    FROM orders, generate_series(low, high) AS u(i) GROUP BY i"""
 
 
 def anonymous_mib(pid: int) -> int:
@@ -35,12 +35,12 @@ def anonymous_mib(pid: int) -> int:
 
 
 def main(wellhead: str, limit_mib: str, *properties: str) -> None:
-    def sql(script: str) -> list[dict[str, Any]]:
+    def sql(script: str, may_fail: bool = False) -> list[dict[str, Any]]:
         command = [wellhead, "-b", server.address, "--json", "--timeout", str(TIMEOUT_S)]
-        with subprocess.Popen([*command, "sql", "--server", "-e", script], stdout=PIPE) as client:
+        with subprocess.Popen([*command, "shell", "-c", script], stdout=PIPE) as client:
             clients[:] = [client]
             output = client.communicate()[0].decode()
-        if client.returncode:
+        if client.returncode and not may_fail:
             sys.exit(f"a statement failed; the node's exit status is {server.process.poll()}")
         return [json.loads(line) for line in output.splitlines() if line.startswith("{")]
 
@@ -58,14 +58,15 @@ def main(wellhead: str, limit_mib: str, *properties: str) -> None:
         done, samples = threading.Event(), [0]
         clients: list[subprocess.Popen[bytes]] = []
         threading.Thread(target=sample, daemon=True).start()
-        sql("CREATE STREAM orders (item string, low int, high int) WITH (partitions = 1)")
-        sql(";".join(f"CREATE TABLE totals_{n} AS {SELECT}" for n in range(QUERIES)))
+        sql("CREATE STREAM orders (item text, low bigint, high bigint) WITH (partitions = 1)")
+        sql(";".join(f"CREATE MATERIALIZED VIEW totals_{n} AS {SELECT}" for n in range(QUERIES)))
 
         # One record makes all queries grow at once, within a single step.
         sql(f"INSERT INTO orders VALUES ('x', 1, {GROUPS})")
         for name in running():
-            # A read waits for its query, unless that has become pending meanwhile.
-            rows = sql(f"SELECT count(*) AS n FROM {name} WHERE n = 1 AND bytes = 10000")
+            # A read waits for its query, and fails if that has become pending meanwhile.
+            select = f"SELECT count(*) AS n FROM {name} WHERE n = 1 AND bytes = 10000"
+            rows = sql(select, may_fail=True)
             if rows != [{"n": GROUPS}] and name in running():
                 sys.exit(f"{name} has {rows} instead of {GROUPS} rows")
 

@@ -32,7 +32,7 @@ from pathlib import Path
 import wellhead.streams as ws
 from confluent_kafka import Producer
 from node import Server, topic
-from wellhead import QueryClient
+from wellhead import Connection, connect
 
 KEY_BYTES = 85  # the approximate memory per key; `state_mb` of a run without a budget is exact
 DAY_MS = 86_400_000
@@ -102,7 +102,7 @@ def main(wellhead: str, budget_mb: str = "32") -> None:
 
 
 @contextmanager
-def phase(server: Server, name: str) -> Iterator[QueryClient]:
+def phase(server: Server, name: str) -> Iterator[Connection]:
     def written_mb() -> int:
         return int(Path(f"/proc/{pid}/io").read_text().split("wchar:")[1].split()[0]) // 10**6
 
@@ -113,33 +113,37 @@ def phase(server: Server, name: str) -> Iterator[QueryClient]:
     pid, done, samples = server.process.pid, threading.Event(), [0.0]
     cpu, written = server.cpu(), written_mb()
     threading.Thread(target=sample, daemon=True).start()
-    with QueryClient(server.address) as queries:
-        yield queries
+    with connect(server.address, timeout=TIMEOUT_S) as db:
+        yield db
     done.set()
     figures = {"cpu_s": round(server.cpu() - cpu, 1), "written_mb": written_mb() - written}
     print(json.dumps({"run": name, **figures, "peak_data_mb": round(max(samples))}), flush=True)
 
 
+def user_id(user: int) -> str:
+    return hashlib.blake2b(b"%d" % user, digest_size=16).hexdigest()
+
+
 def produce_visits(server: Server, users: range, day: int) -> None:
     producer = Producer({"bootstrap.servers": server.address})
     for user in users:
-        name = hashlib.blake2b(b"%d" % user, digest_size=16).hexdigest()
+        name = user_id(user)
         producer.produce("visits", f'{{"id":"{name}","at":{(20_000 + day) * DAY_MS},"v":1}}')
         if user % 50_000 == 0:
             producer.flush()
     producer.flush()
 
 
-def expect(queries: QueryClient, select: str, counts: list[int]) -> None:
-    queries.catch_up(TIMEOUT_S)
-    found = [row["n"] for row in queries.execute(select, TIMEOUT_S).to_pylist()]
+def expect(db: Connection, select: str, counts: list[int]) -> None:
+    """The query first waits for its view."""
+    found = [n for (n,) in db.execute(select)]
     assert found == counts, f"{select}: {found}, expected {counts}"
 
 
 def create_visits(server: Server, users: int) -> None:
-    with QueryClient(server.address) as queries:
-        columns, options = "id string, at timestamp, v int", "timestamp = 'at', partitions = 1"
-        queries.execute(f"CREATE STREAM visits ({columns}) WITH ({options})")
+    with connect(server.address, timeout=TIMEOUT_S) as db:
+        columns, options = "id text, at timestamptz, v bigint", "timestamp = 'at', partitions = 1"
+        db.execute(f"CREATE STREAM visits ({columns}) WITH ({options})")
     produce_visits(server, range(users), day=0)
 
 
@@ -147,14 +151,14 @@ def distinct_users(wellhead: str, users: int, name: str, select: str) -> None:
     with tempfile.TemporaryDirectory() as data:
         with Server(wellhead, data) as server:
             create_visits(server, users)
-            with phase(server, f"{name}: backlog") as queries:
-                queries.execute(f"CREATE TABLE daily AS {select}")
-                expect(queries, "SELECT n FROM daily", [users])
+            with phase(server, f"{name}: backlog") as db:
+                db.execute(f"CREATE MATERIALIZED VIEW daily AS {select}")
+                expect(db, "SELECT n FROM daily", [users])
             server.stop(signal.SIGKILL)
-        with Server(wellhead, data) as server, phase(server, f"{name}: restart") as queries:
+        with Server(wellhead, data) as server, phase(server, f"{name}: restart") as db:
             produce_visits(server, range(users - 1000, users + 1000), day=0)
             produce_visits(server, range(1000), day=1)
-            expect(queries, "SELECT n FROM daily", [users + 1000, 1000])
+            expect(db, "SELECT n FROM daily ORDER BY n DESC", [users + 1000, 1000])
 
 
 def stored_queries(wellhead: str, users: int = 10_000_000, keys: int = 3_000_000) -> None:
@@ -163,11 +167,12 @@ def stored_queries(wellhead: str, users: int = 10_000_000, keys: int = 3_000_000
     distinct_users(wellhead, users, "users by date", f"SELECT CAST(at AS date) AS d, {count} d")
     with Server(wellhead) as server:
         create_visits(server, keys)
-        with phase(server, "sum per key: backlog") as queries:
-            queries.execute("CREATE TABLE sums AS SELECT id, sum(v) AS n FROM visits GROUP BY id")
-            queries.catch_up(TIMEOUT_S)
-        with phase(server, "sum per key: first pull query") as queries:
-            expect(queries, "SELECT n FROM sums LIMIT 1", [1])
+        with phase(server, "sum per key: backlog") as db:
+            select = "SELECT id, sum(v) AS n FROM visits GROUP BY id"
+            db.execute(f"CREATE MATERIALIZED VIEW sums AS {select}")
+            expect(db, "SELECT n FROM sums WHERE false", [])
+        with phase(server, "sum per key: first pull query") as db:
+            expect(db, f"SELECT n FROM sums WHERE id = '{user_id(0)}'", [1])
 
 
 if __name__ == "__main__":

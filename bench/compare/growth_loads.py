@@ -16,10 +16,11 @@ import broker
 import idle
 from cluster import wait
 from common import REPO, Wellhead, free_port, topic
+from harness import catch_up
 from harness import wellhead as command
 
-EVENTS = "CREATE STREAM events (k int, v int) WITH (partitions = 2);"
-TOTALS = "CREATE TABLE totals AS SELECT k, sum(v) AS total FROM events GROUP BY k"
+EVENTS = "CREATE STREAM events (k bigint, v bigint) WITH (partitions = 2);"
+TOTALS = "CREATE MATERIALIZED VIEW totals AS SELECT k, sum(v) AS total FROM events GROUP BY k"
 SINK = "CREATE SINK archive FROM events WITH (connection = 'lake', commit_interval = '100 ms')"
 
 
@@ -162,11 +163,12 @@ def stored_queries(node: Node, size: int) -> None:
 def process(node: Node, statement: str, rows: int) -> None:
     import wellhead
 
-    with wellhead.QueryClient(node.address) as client:
-        client.execute(EVENTS)
+    with wellhead.connect(node.address, timeout=120) as db:
+        db.execute(EVENTS)
         command(node.address, "produce", "events", input=lines(rows))
-        client.execute(statement, timeout=120)
-        client.catch_up(300)
+        db.execute(statement)
+        if statement != SINK:
+            catch_up(db, "totals")
 
 
 def query_keys(node: Node, size: int, memory: str = "1 GiB") -> None:
@@ -185,8 +187,9 @@ def pull_queries(node: Node, size: int) -> None:
     import wellhead
 
     process(node, TOTALS, 20 * size)
-    with wellhead.QueryClient(node.address) as client:
-        assert all(client.get("totals", n * 7919 % (20 * size), timeout=120) for n in range(size))
+    with wellhead.connect(node.address, timeout=120) as db:
+        keys = (n * 7919 % (20 * size) for n in range(size))
+        assert all(db.execute("SELECT * FROM totals WHERE k = ?", [k]).fetchone() for k in keys)
 
 
 def ingest_requests(node: Node, size: int) -> None:

@@ -21,6 +21,11 @@ def wellhead(address: str, *args: object, **options: object) -> str:
     return str(run([Wellhead.binary, "-b", address, *args], **options))
 
 
+def catch_up(db: Any, view: str) -> None:
+    """Waits until a stored view has committed its input. The query reads no rows."""
+    db.execute(f"SELECT count(*) FROM {view} WHERE false")
+
+
 def fixed_rate(address: str, topic: str, rate: int, seconds: int, linger_ms: int = 0) -> Result:
     """The acknowledgement latency of 100-byte records, checked for saturation."""
     load = ["bench", "produce", "--topic", topic, "--rate", rate, "-n", rate * seconds, "-s", 100]

@@ -3,7 +3,7 @@
 import time
 
 from common import OURS, Figures, Wellhead, section, spread, table
-from harness import Result, cpu_seconds, wellhead
+from harness import Result, catch_up, cpu_seconds
 from settings import scaled
 
 QUERIES = 100
@@ -12,18 +12,17 @@ SETTLE_S, IDLE_S = 10, 10
 
 def start_queries(address: str, count: int) -> None:
     """Stores counts by key, and waits until each has processed a record."""
-    from wellhead import QueryClient
+    from wellhead import connect
 
     query = "WITH (memory = '32 MiB') AS SELECT k, count(*) AS n FROM events GROUP BY k"
-    with QueryClient(address) as client:
-        client.execute("CREATE STREAM events (k string KEY, v int) WITH (partitions = 1)")
+    with connect(address, timeout=120) as db:
+        db.execute("CREATE STREAM events (k text KEY, v bigint) WITH (partitions = 1)")
         for n in range(count):
-            client.execute(f"CREATE TABLE totals_{n} {query}", timeout=120)
-        client.execute("INSERT INTO events VALUES ('a', 1)")
-        client.catch_up(120)
-    running = wellhead(address, "--json", "sql", "--server", "-e", "SHOW QUERIES").count(
-        '"running"'
-    )
+            db.execute(f"CREATE MATERIALIZED VIEW totals_{n} {query}")
+        db.execute("INSERT INTO events VALUES ('a', 1)")
+        for n in range(count):
+            catch_up(db, f"totals_{n}")
+        running = sum(row["state"] == "running" for row in db.execute("SHOW QUERIES").to_pylist())
     if running != count:
         raise SystemExit(f"only {running} of {count} stored queries are running")
 

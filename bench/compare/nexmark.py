@@ -7,7 +7,7 @@ from typing import Any
 from common import Figures, section
 from nexmark_queries import GENERATORS, OMITTED, QUERIES, SOURCES, START_MS, TAIL_MS, Query
 from settings import scaled, shortened
-from sql_engines import CHECKPOINT_INTERVAL_S, Job, Source
+from sql_engines import APPLICATION, CHECKPOINT_INTERVAL_S, FLINK, STORED, Job, Source
 from sql_suite import RUN_S, Case, Outcome, Suite, measure_queries
 
 WARM_UP_SHARE = 0.1
@@ -72,7 +72,9 @@ def measure_query(suite: Suite, name: str) -> Outcome:
     events = scaled(query.events)
     sizes = (events, round(shortened(query.events) * WARM_UP_SHARE), 0)
     case = Case(name, f"{name}: {query.title}", events, *(job(suite, query, n) for n in sizes))
-    check = partial(check_outputs, suite.db, name, list(suite.engines), START_MS + events)
+    # The last side names the columns, and an application's tables also have unselected keys.
+    sides = [side for side in (APPLICATION, STORED, FLINK) if side in suite.engines]
+    check = partial(check_outputs, suite.db, name, sides, START_MS + events)
     return suite.measure(case, check)
 
 
@@ -83,8 +85,8 @@ def nexmark(f: Figures, names: list[str]) -> None:
         "the same SQL, from JSON topics with one partition to a JSON topic of one Wellhead broker "
         "(fsync). **stored** is a stored query with the default settings: exactly-once, with a "
         "memory budget. **flink** is exactly-once too, with its state on the heap, a checkpoint "
-        f"every {shortened(CHECKPOINT_INTERVAL_S)} s, and a parallelism of 1. **command** is "
-        "`wellhead sql` without `--server`, on one core: at least once, without a budget."
+        f"every {shortened(CHECKPOINT_INTERVAL_S)} s, and a parallelism of 1. **application** is "
+        "`app.sql` in Python, on one core: at least once, without a budget."
     )
     method = (
         f"A run repeats its job until it has been busy for {shortened(RUN_S)} s. The CPU time of "

@@ -17,6 +17,7 @@ from typing import Any
 
 from cluster import Three, wait
 from common import BUILD, OURS, Figures, Wellhead, section, spread, table
+from harness import catch_up
 
 KEYS = 100_000
 LOOKUPS = 3_000
@@ -26,9 +27,10 @@ UPDATE_RATES = (0, 100, RATE)
 SHORT_BACKOFF = {"retry.backoff.ms": 20, "retry.backoff.max.ms": 100}
 SIGNALS = (signal.SIGKILL, signal.SIGTERM, signal.SIGSTOP)
 SCRIPT = """
-CREATE STREAM events (k string KEY, sent float) WITH (partitions = 3);
-CREATE TABLE totals AS SELECT k, count(*) AS n, max(sent) AS sent FROM events GROUP BY k;
+CREATE STREAM events (k text KEY, sent double precision) WITH (partitions = 3);
+CREATE MATERIALIZED VIEW totals AS SELECT k, count(*) AS n, max(sent) AS sent FROM events GROUP BY k
 """
+LOOKUP = "SELECT * FROM totals WHERE k = ?"
 
 
 class Pipeline:
@@ -38,8 +40,8 @@ class Pipeline:
         import wellhead
 
         self.cluster = cluster
-        self.queries = wellhead.QueryClient(cluster.address)
-        self.queries.execute(SCRIPT, timeout=120)
+        self.db = wellhead.connect(cluster.address, timeout=120)
+        self.db.execute(SCRIPT)
         self.connect(cluster.address)
         self.sent = 0
 
@@ -79,11 +81,11 @@ class Pipeline:
             return all(len(p.isrs) == 3 for t in topics for p in t.partitions.values())
 
         assert self.producer.flush(60) == 0
-        self.queries.catch_up(120)
+        catch_up(self.db, "totals")
         wait(is_replicated)
 
     def status(self) -> dict[str, Any]:
-        row: dict[str, Any] = self.queries.execute("SHOW QUERIES").to_pylist()[0]
+        row: dict[str, Any] = self.db.execute("SHOW QUERIES").to_pylist()[0]
         return row
 
     def await_output(self, sent_after: float) -> float:
@@ -108,7 +110,7 @@ class Pipeline:
 def pipeline() -> Iterator[Pipeline]:
     with Three(OURS) as cluster:
         started = Pipeline(cluster)
-        with started.queries:
+        with started.db:
             yield started
             started.producer.flush(60)
 
@@ -132,7 +134,7 @@ def query_failover(f: Figures) -> None:
             node.stop(signal.SIGKILL)
             node.start()
         p.settle()
-        counted = sum(row["n"] for row in p.queries.find("totals"))
+        [(counted,)] = p.db.execute("SELECT sum(n) FROM totals")
         assert counted == p.sent, f"{p.sent} records were sent, and {counted} counted"
     text = (
         "The time from a signal to the query's node until every partition has a committed result "
@@ -151,15 +153,15 @@ def pull_queries(f: Figures) -> None:
             p.send(key)
         p.settle()
         for updates, node in itertools.product(UPDATE_RATES, p.cluster.nodes):
-            with wellhead.QueryClient(node.address) as queries:
-                queries.get("totals", "0", timeout=120)
+            with wellhead.connect(node.address, timeout=120) as db:
+                db.execute(LOOKUP, ["0"])
                 began, times_ms = time.monotonic(), []
                 for n in range(LOOKUPS):
                     time.sleep(max(0, began + n / RATE - time.monotonic()))
                     if n * updates % RATE < updates:
                         p.send(random.randrange(KEYS))
                     start = time.perf_counter()
-                    assert queries.get("totals", str(random.randrange(KEYS)))
+                    assert db.execute(LOOKUP, [str(random.randrange(KEYS))]).fetchone()
                     times_ms.append((time.perf_counter() - start) * 1000)
             percentiles = statistics.quantiles(times_ms, n=100)
             p50_ms, p99_ms = percentiles[49], percentiles[98]

@@ -1,4 +1,4 @@
-"""The 20 flight queries: `wellhead sql` over topics of JSON, beside DuckDB over Parquet and
+"""The 20 flight queries: `wellhead shell` over topics of JSON, beside DuckDB over Parquet and
 over the same JSON lines.
 
 Each run is a new process. The figure is CPU time without start-up, and Wellhead's includes the
@@ -13,6 +13,7 @@ import shutil
 import statistics
 import sys
 import time
+from datetime import UTC, datetime
 
 from common import BUILD, REPO, Figures, Wellhead, run, section, spread, table, timed, warn
 from settings import scaled
@@ -81,9 +82,9 @@ for t in %r:
     rows = " UNION ALL ".join([f"SELECT * FROM {t}"] * (int(copies) if t == "flights" else 1))
     duckdb.sql(f"COPY ({rows}) TO '{folder}/{t}.parquet'")
     duckdb.sql(f"COPY ({rows}) TO '{folder}/{t}.json' (FORMAT json)")
-    named = {"BIGINT": "int", "DOUBLE": "float", "TIMESTAMP": "timestamp", "VARCHAR": "string"}
-    columns = ", ".join(f"{n} {named.get(str(k), 'string')}" for n, k, *_ in duckdb.sql(f"DESCRIBE {rows}").fetchall())
-    print(f"CREATE STREAM {t} ({columns});")
+    named = {"BIGINT": "bigint", "DOUBLE": "double precision", "TIMESTAMP": "timestamptz(3)"}
+    columns = ", ".join(f"{n} {named.get(str(k), 'text')}" for n, k, *_ in duckdb.sql(f"DESCRIBE {rows}").fetchall())
+    print(f"CREATE TEMPORARY STREAM {t} ({columns});")
 """ % (FILES,)
 
 
@@ -105,7 +106,8 @@ def run_wellhead(broker, script, mode="off"):
     """The rows, and the CPU seconds of the command and the broker."""
     broker_clock = (~broker.process.pid << 3) | 2  # clock_getcpuclockid; /proc counts only ticks
     cache = {"WELLHEAD_SQL_CACHE_DIR": str(broker.folder / "cache"), "WELLHEAD_SQL_CACHE_SIZE": ""}
-    command = [broker.binary, "sql", "--json", "--cache", mode, "-b", broker.address, "-e", script]
+    cache["WELLHEAD_SQL_CACHE"] = mode
+    command = [broker.binary, "shell", "--json", "-b", broker.address, "-c", script]
     before = time.clock_gettime(broker_clock)
     out, _, cpu = timed(command, env={**os.environ, **cache})
     return rows(out), cpu + time.clock_gettime(broker_clock) - before
@@ -157,7 +159,7 @@ def report(f, names):
     body.append(["start-up (subtracted)", *map(spread, startups)])
     text = (
         f"The flights of 2013 ({336_776 * COPIES:,} rows, with planes, airlines and weather): "
-        "`wellhead sql` reads topics of JSON, and DuckDB reads Parquet or the same JSON lines. "
+        "`wellhead shell` reads topics of JSON, and DuckDB reads Parquet or the same JSON lines. "
         "Each run is a new process. "
         "The scan cache is off by default; a cached query "
         "is repeated with it on. Figures are CPU milliseconds, including the broker's, without "
@@ -167,7 +169,7 @@ def report(f, names):
     section("One-off queries", [text, "", *table(["query", *SIDES], body)])
 
 
-EVENTS = "CREATE STREAM events (ts timestamp, page string, ms int);"
+EVENTS = "CREATE TEMPORARY STREAM events (ts timestamptz(3), page text, ms bigint);"
 EVENTS_START_MS = 1_700_000_000_000
 EVENTS_PARTITIONS = 4
 # The queries of one process. They differ only in their bound.
@@ -196,7 +198,8 @@ def query_events(f: Figures, broker: Wellhead, mode: str, *selections: range) ->
     """The CPU seconds of one process that queries each range, all of which end with the topic."""
     script, want = EVENTS, []
     for numbers in selections:
-        condition = f"WHERE ts >= {EVENTS_START_MS + numbers.start}" if numbers.start else ""
+        start = datetime.fromtimestamp((EVENTS_START_MS + numbers.start) / 1000, UTC)
+        condition = f"WHERE ts >= '{start}'" if numbers.start else ""
         script += f"SELECT page, count(*) AS n, sum(ms) AS ms FROM events {condition} "
         script += "GROUP BY page ORDER BY page;"
         pages = {f"/{numbers[i] % 5}": numbers[i::5] for i in range(min(5, len(numbers)))}
@@ -245,7 +248,7 @@ def report_time_range(f: Figures, count: int) -> None:
         if side in (SAME_PROCESS, NEW_PROCESS):
             f.at_most(side, share, 0.1, "of a full scan")
     text = (
-        f"`wellhead sql` groups {count:,} JSON events in {EVENTS_PARTITIONS} partitions. The topic "
+        f"`wellhead shell` groups {count:,} JSON events in {EVENTS_PARTITIONS} partitions. The topic "
         "grows by 0.1 % before each round, and the time bound moves from query to query. The scan "
         "cache is off unless a row says otherwise. Figures are CPU milliseconds, including the "
         "broker's, without start-up. Each result must equal the one computed from the events."

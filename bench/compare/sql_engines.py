@@ -1,8 +1,9 @@
-"""Runs a continuous SQL query as a stored query, in the command, and in Apache Flink."""
+"""Runs a continuous SQL query as a stored query, in an application, and in Apache Flink."""
 
 import json
 import os
 import re
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from pathlib import Path
@@ -13,7 +14,7 @@ from common import BUILD, HERE, Wellhead
 from harness import resident, wellhead
 from settings import OPTIONS, shortened
 
-STORED, COMMAND, FLINK = "stored", "command", "flink"
+STORED, APPLICATION, FLINK = "stored", "application", "flink"
 TIMEOUT_S = 7200
 CHECKPOINT_INTERVAL_S = 10
 
@@ -64,10 +65,11 @@ def wellhead_script(job: Job, output: str) -> str:
 
 
 @contextmanager
-def run_command(address: str, job: Job, output: str) -> Iterator[float]:
+def run_application(address: str, job: Job, output: str) -> Iterator[float]:
     one_core = ["taskset", "-c", min(os.sched_getaffinity(0))]
-    command = [*one_core, Wellhead.binary, "-b", address, "sql", "-e", wellhead_script(job, output)]
-    yield common.timed(command, TIMEOUT_S)[2]
+    program = [sys.executable, HERE / "sql_application.py"]
+    arguments = [address, f"application-{output}", wellhead_script(job, output)]
+    yield float(common.run([*one_core, *program, *arguments], TIMEOUT_S))
 
 
 def check_stored(report: str) -> None:
@@ -75,7 +77,7 @@ def check_stored(report: str) -> None:
     lines = report.splitlines()
     rows = [json.loads(line) for line in lines if line.startswith("{")]
     states = [(row["state"], row["restarts"], row["dropped"]) for row in rows if "state" in row]
-    # A wait that fails only prints a warning.
+    # Any line that is not a row is a warning.
     if states != [("running", 0, 0)] or len(rows) != len(lines):
         raise SystemExit(f"the stored query did not process all its input:\n{report}")
 
@@ -95,7 +97,9 @@ def check_offsets(address: str, group: str, topics: list[str]) -> None:
 
 @contextmanager
 def run_stored(address: str, job: Job, output: str) -> Iterator[float]:
-    sql = ["--json", "--timeout", TIMEOUT_S, "sql", "--server", "-e"]
+    sql = ["--json", "--timeout", TIMEOUT_S, "shell", "-c"]
+    # On a connection, CREATE TABLE ... AS runs only once.
+    job = job._replace(kind="MATERIALIZED VIEW") if job.kind == "TABLE" else job
     # A one-off query waits until the queries that feed its topic have committed. It reads no rows.
     wait = f"SELECT count(*) FROM {output} WHERE false; SHOW QUERIES"
     script = f"{wellhead_script(job, output)};{wait}"

@@ -19,14 +19,14 @@ from common import Figures, Wellhead, spread, table
 from harness import cpu_seconds, wellhead
 from settings import OPTIONS, shortened
 from sql_engines import (
-    COMMAND,
+    APPLICATION,
     FLINK,
     STORED,
     TIMEOUT_S,
     Engine,
     Flink,
     Job,
-    run_command,
+    run_application,
     run_stored,
 )
 
@@ -105,7 +105,7 @@ class Suite:
         self.inputs: dict[str, int] = {}  # the number of records in each topic
         self.engines: dict[str, Engine] = {
             STORED: partial(run_stored, broker.address),
-            COMMAND: partial(run_command, broker.address),
+            APPLICATION: partial(run_application, broker.address),
         }
         if flink:
             self.engines[FLINK] = flink
@@ -221,16 +221,17 @@ def report(f: Figures, outcomes: dict[str, Outcome]) -> list[str]:
     for figure, outcome in outcomes.items():
         f.all += outcome.runs
         speedups.append(f.ratio(figure, "rate", {"side": STORED}, {"side": FLINK}))
-        overheads.append(f.ratio(figure, "rate", {"side": COMMAND}, {"side": STORED}))
+        overheads.append(f.ratio(figure, "rate", {"side": APPLICATION}, {"side": STORED}))
         f.at_least(f"{figure}, stored, beside Flink", speedups[-1], 1)
-        stored, flink, command = (
-            spread(f.values(figure, "rate", side=side), 1e-3) for side in (STORED, FLINK, COMMAND)
+        stored, flink, application = (
+            spread(f.values(figure, "rate", side=side), 1e-3)
+            for side in (STORED, FLINK, APPLICATION)
         )
         sizes = [outcome.title, f"{outcome.events:,}", f"{outcome.result_rows:,}"]
-        rows.append([*sizes, stored, flink, cell(speedups[-1]), command, cell(overheads[-1])])
+        rows.append([*sizes, stored, flink, cell(speedups[-1]), application, cell(overheads[-1])])
     rows.append(["geometric mean", "", "", "", "", cell(mean(speedups)), "", cell(mean(overheads))])
     head = ["query", "events", "result rows", STORED, FLINK, "stored beside Flink"]
-    return list(table([*head, COMMAND, "stored CPU beside command"], rows))
+    return list(table([*head, APPLICATION, "stored CPU beside application"], rows))
 
 
 def mean(ratios: Sequence[float | None]) -> float | None:

@@ -14,7 +14,7 @@ import tpch
 from common import KAFKA, OURS, Figures, number, table
 from large_inputs import FACTOR, SUITES
 from settings import ROUNDS, scaled
-from sql_engines import COMMAND, FLINK, STORED
+from sql_engines import APPLICATION, FLINK, STORED
 from sql_suite import TOO_SHORT, mean
 
 Selection = dict[str, object]
@@ -189,7 +189,7 @@ def extremes(suite: str, rows: list[Row]) -> Iterator[Row]:
 
 
 def sql_suite(f: Figures, title: str, suite: str, queries: Iterable[str]) -> Iterator[Row]:
-    """Stored queries beside Flink, and their mean beside the same queries in the command."""
+    """Stored queries beside Flink, and their mean beside the same queries in an application."""
 
     def stored_beside(rival: str, side: str) -> Iterator[Row]:
         sides: list[Selection] = [{"side": STORED}, {"side": side}]
@@ -198,7 +198,7 @@ def sql_suite(f: Figures, title: str, suite: str, queries: Iterable[str]) -> Ite
         return extremes(f"{title}, stored", rows)
 
     yield from stored_beside("Flink with checkpoints", FLINK)
-    yield next(stored_beside("in the command", COMMAND))
+    yield next(stored_beside("in an application", APPLICATION))
 
 
 def stream_rates(f: Figures) -> Iterator[Row]:

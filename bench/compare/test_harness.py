@@ -31,7 +31,7 @@ from saturation import (
     sustained_rate,
 )
 from settings import OPTIONS, shortened
-from sql_engines import COMMAND, FLINK, STORED, Job, check_stored
+from sql_engines import APPLICATION, FLINK, STORED, Job, check_stored
 from sql_suite import Cost, Outcome, measure_queries, repeat, result_rows
 
 FIGURES = list(runpy.run_path(str(HERE / "__main__.py"))["FIGURES"])
@@ -193,12 +193,12 @@ def test_the_failover_probe_builds_no_backlog() -> None:
     assert sorted(sent) == [0, *range(replication.PARTITIONS)]
 
 
-@pytest.mark.parametrize("side", [STORED, COMMAND])
+@pytest.mark.parametrize("side", [STORED, APPLICATION])
 @pytest.mark.parametrize("ours, flink", [([1, 1], [1]), ([1], [1, 2]), ([1], [2]), ([], [])])
 def test_different_or_empty_nexmark_results_fail(
     side: str, ours: list[int], flink: list[int]
 ) -> None:
-    results = dict.fromkeys([STORED, COMMAND, FLINK], flink) | {side: ours}
+    results = dict.fromkeys([STORED, APPLICATION, FLINK], flink) | {side: ours}
     with duckdb.connect() as db:
         for name, prices in results.items():
             rows = f"SELECT NULL::TEXT AS k, json_object('price', unnest({prices}::INT[])) AS v"
@@ -246,11 +246,11 @@ def test_a_stored_query_that_is_behind_or_lost_records_fails() -> None:
 
 def test_the_summary_compares_stored_queries() -> None:
     f = Figures(1)
-    for side, rate in ((STORED, 6), (COMMAND, 9), (FLINK, 2)):
+    for side, rate in ((STORED, 6), (APPLICATION, 9), (FLINK, 2)):
         f.note("tpch q1", side, rate=rate)
     rows = [(row.rival, summary.factor(row)) for row in summary.sql_suite(f, "T", "tpch", ["q1"])]
     assert rows == [("Flink with checkpoints", "3.0x better")] * 3 + [
-        ("in the command", "1.5x worse")
+        ("in an application", "1.5x worse")
     ]
 
 
