@@ -64,7 +64,7 @@ func TestSQLErrorsHavePositionsAndChangeNothing(t *testing.T) {
 		"CREATE STREAM s WITH (format = 'avr')":        {"did you mean 'avro'?"},
 		"SHOW TOPICS":                                  {"only supported on a connection"},
 		"INSERT INTO clicks SELECT n FROM clicks":      {`"user"`},
-		"SELECT n FROM clicks LIMIT 3":                 {"LIMIT is only supported at the prompt"},
+		"SELECT n FROM clicks LIMIT 3":                 {"LIMIT is only supported on a connection"},
 		"CREATE TABLE t AS SELECT user, n FROM clicks": {"t would be a stream"},
 	} {
 		_, err := b.SQL(sql)

@@ -143,10 +143,7 @@ fn rows_stream_until_stopped() {
     let dir = tempfile::tempdir().expect("a directory");
     let s = serve(dir.path());
     s.ok(&format!("{ORDERS} INSERT INTO orders VALUES ('ann', 1, '2024-01-01')"));
-    assert_eq!(
-        s.ok("SELECT amount FROM orders EMIT CHANGES LIMIT 1"),
-        "{\"customer\":\"ann\",\"amount\":1}\n"
-    );
+    assert_eq!(s.ok("SELECT amount FROM orders EMIT CHANGES LIMIT 1"), "{\"amount\":1}\n");
 
     // A closed terminal sends SIGHUP twice, and systemd sends it after SIGTERM.
     let query = "SELECT customer, sum(amount) AS total FROM orders GROUP BY customer EMIT CHANGES";
@@ -226,11 +223,12 @@ fn a_script_on_a_directory_ends_when_its_queries_have_caught_up() {
         -- A comment; with a semicolon.
         INSERT INTO texts VALUES ('{\"n\":1}'), ('no');";
     std::fs::write(dir.path().join("q.sql"), script).expect("a file");
-    let [_, warnings] = run(&["shell", "./data", "-f", "q.sql"]);
-    assert!(warnings.contains("good") && warnings.contains("dropped"), "{warnings}");
+    run(&["shell", "./data", "-f", "q.sql"]);
+    assert_eq!(run(&["consume", "good", "-e", "-b", "embedded://data"])[0], "{\"n\":1}\n");
 
-    let [rows, _] =
+    let [rows, warnings] =
         run(&["shell", "./data", "-c", "SELECT n FROM good -- all", "-e", "EXPLAIN SELECT 1"]);
+    assert!(warnings.contains("good") && warnings.contains("dropped"), "{warnings}");
     assert!(rows.starts_with("{\"n\":1}\n{\"plan\":\""), "{rows}");
 }
 
