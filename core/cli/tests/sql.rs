@@ -260,7 +260,7 @@ fn files_without_a_broker() {
     assert_eq!(sql("SELECT name FROM a.csv").1, "{\"name\":\"ann\"}\n");
     assert_eq!(
         sql("DESCRIBE 'a.csv'").1,
-        "{\"column\":\"id\",\"type\":\"int\"}\n{\"column\":\"name\",\"type\":\"string\"}\n"
+        "{\"column\":\"id\",\"type\":\"bigint\"}\n{\"column\":\"name\",\"type\":\"text\"}\n"
     );
     let (code, _, output) = sql("SHOW TOPICS");
     assert!(code == Some(1) && output.contains("Cannot reach a broker"), "{output}");

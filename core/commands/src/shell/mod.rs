@@ -22,7 +22,7 @@ use std::io::{IsTerminal, Read, stdin, stdout};
 use std::path::Path;
 use wellhead::SharedBroker;
 use wellhead::streams::sql::memory::MemoryLimit;
-use wellhead_session::{Connection, Namespace, Parameter, Parameters, SessionOptions};
+use wellhead_session::{Connection, Parameter, Parameters};
 
 /// The longest script: it is read whole before the first statement runs, and an input may have no
 /// end.
@@ -34,10 +34,6 @@ pub fn run(mut global: Global, args: &Shell) -> CommandResult {
     if let Some(address) = &args.address {
         global.bootstrap = Some(wellhead_session::bootstrap_servers(address)?);
     }
-
-    // It configures queries with EMIT, and clients would refuse it.
-    let is_for_queries = |(name, _): &mut (String, String)| name == "max.timestamp.ahead.ms";
-    let streams_properties = global.property.extract_if(.., is_for_queries).collect();
 
     let directory = global.bootstrap.as_ref().and_then(|at| at.strip_prefix("embedded://"));
     let ours =
@@ -55,10 +51,9 @@ pub fn run(mut global: Global, args: &Shell) -> CommandResult {
         .or_else(|| embedded.as_ref().and_then(SharedBroker::registry_url));
     let mut properties = cluster.properties(&[]);
     properties.extend(registry.map(|url| ("schema.registry.url".to_owned(), url)));
-    let mut options = SessionOptions::default();
-    (options.memory_limit, options.streams_properties) = (memory_limit, streams_properties);
-    let connection =
-        Connection::with_options(Namespace::new(&properties, cluster.timeout)?, options);
+    let mut connection = Connection::new(&properties, cluster.timeout)?;
+    let options = connection.options_mut();
+    (options.memory_limit, options.keeps_physical) = (memory_limit, false);
 
     let mut session = Session::new(cluster, connection, json, signals.clone());
     (session.is_dry_run, session.parameters) = (args.dry_run, parameters);
