@@ -22,7 +22,7 @@ use std::io::{IsTerminal, Read, stdin, stdout};
 use std::path::Path;
 use wellhead::SharedBroker;
 use wellhead::streams::sql::memory::MemoryLimit;
-use wellhead_session::{Connection, Namespace, Parameter, Parameters, SessionOptions};
+use wellhead_session::{Connection, Parameter, Parameters};
 
 /// The longest script: it is read whole before the first statement runs, and an input may have no
 /// end.
@@ -51,10 +51,9 @@ pub fn run(mut global: Global, args: &Shell) -> CommandResult {
         .or_else(|| embedded.as_ref().and_then(SharedBroker::registry_url));
     let mut properties = cluster.properties(&[]);
     properties.extend(registry.map(|url| ("schema.registry.url".to_owned(), url)));
-    let mut options = SessionOptions::default();
-    (options.memory_limit, options.keeps_physical) = (memory_limit, json);
-    let connection =
-        Connection::with_options(Namespace::new(&properties, cluster.timeout)?, options);
+    let mut connection = Connection::new(&properties, cluster.timeout)?;
+    let options = connection.options_mut();
+    (options.memory_limit, options.keeps_physical) = (memory_limit, false);
 
     let mut session = Session::new(cluster, connection, json, signals.clone());
     (session.is_dry_run, session.parameters) = (args.dry_run, parameters);
@@ -69,8 +68,7 @@ pub fn run(mut global: Global, args: &Shell) -> CommandResult {
         Some(text) => {
             session.quiet = args.command.is_empty() && args.file.is_none() || json;
             session.script(&text).inspect(|()| {
-                let is_stopped = signals.shutdown_requested() || signals.interrupts() > 0;
-                if embedded.is_some() && !args.dry_run && !is_stopped {
+                if embedded.is_some() && !args.dry_run && signals.exit_code().is_none() {
                     session.catch_up();
                 }
             })
@@ -98,8 +96,11 @@ fn parameters(arguments: &[String]) -> Result<Parameters> {
 
 /// The script to run; `None` for an interactive prompt.
 fn script(args: &Shell) -> Result<Option<String>> {
-    if !args.command.is_empty() {
-        return Ok(Some(args.command.join(";\n")));
+    if let Some((last, earlier)) = args.command.split_last() {
+        // A comment at the end of an argument must not swallow the semicolon.
+        let end =
+            |text: &String| format!("{text}{};\n", if text.contains("--") { "\n" } else { "" });
+        return Ok(Some(earlier.iter().map(end).collect::<String>() + last));
     }
     match &args.file {
         Some(p) if p.as_os_str() != "-" => read_file(p).map(Some),
