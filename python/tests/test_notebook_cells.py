@@ -3,13 +3,13 @@
 import json
 import re
 import sys
+from datetime import timedelta
 
 import pytest
 from conftest import NOWHERE
 
 import wellhead
 
-pytest.importorskip("datafusion")
 shells = pytest.importorskip("IPython.core.interactiveshell")
 
 
@@ -127,10 +127,14 @@ def test_a_broker_of_the_notebook(cells, broker):
     cells("%load_ext wellhead")
 
 
-def test_where_nothing_is(cells):
+def test_where_nothing_is(cells, monkeypatch):
+    monkeypatch.setattr("wellhead.notebook._magic.PATIENCE_S", 0.2)
     said = cells.mistake(f"%wellhead {NOWHERE}")
     assert said.startswith(f"UsageError: cannot connect to {NOWHERE} (")
     assert "`wellhead serve`" in said and "%wellhead ./data" in said
+    # Another test's broker would be the nearest cluster.
+    monkeypatch.setattr("wellhead.notebook._magic.nearest_cluster", lambda: NOWHERE)
+    assert cells.mistake("%wellhead SELECT 1").endswith("%wellhead ./data")
     assert "%wellhead data:9092, or %wellhead ./data" in cells.mistake("%wellhead data")
 
 
@@ -142,10 +146,24 @@ def test_an_answer(orders):
     assert (len(answer), answer.columns, answer["n"]) == (2, ["item", "n"], [1, 4])
     assert list(answer.to_pandas().n) == [1, 4] and answer.to_polars().height == 2
     assert "<td>jam</td><td>4</td>" in orders.html(answer) and repr(answer).endswith("2 rows")
-    # It is a table for the next cell, but a topic's name is the topic's.
-    assert orders("%wellhead SELECT max(n) AS n FROM totals")["n"] == [4]
-    orders("%%wellhead orders\nSELECT 1 AS one FROM orders")
-    assert orders("%%wellhead\nSELECT count(*) AS c, max(n) AS n FROM orders")["n"] == [4]
+
+
+def test_an_interval_is_a_duration(orders):
+    answer = orders("%wellhead SELECT interval '1 day 2 hours' AS span")
+    assert answer["span"] == answer.to_polars()["span"].to_list() == [timedelta(hours=26)]
+    assert "1 day, 2:00:00" in repr(answer)
+
+
+def test_a_variable_must_be_loaded_first(orders):
+    orders("import pandas, wellhead; Frame = pandas.DataFrame({'n': [7]}); number = 1")
+    orders("%%wellhead totals\nSELECT sum(n) AS n FROM orders")
+    for name, want in [("Frame", [7]), ("totals", [5])]:
+        assert "Load it first" in orders.mistake(f"%wellhead DESCRIBE {name}")
+        said, _, caret = orders.mistake(f"%wellhead SELECT n FROM {name}").splitlines()
+        assert caret == " " * 14 + "^"
+        orders(said.partition("Load it first: ")[2])
+        assert orders(f"%wellhead SELECT n FROM {name}")["n"] == want
+    assert "no stream or table number" in orders.mistake("%wellhead SELECT * FROM number")
 
 
 def test_mistakes(orders):
@@ -163,12 +181,18 @@ def test_mistakes(orders):
     assert "EMIT CHANGES" in orders.mistake("%%wellhead --rows 3\nSELECT 1")
 
 
-def test_rows_that_are_left_out_are_told(orders):
+def test_every_run_of_a_cell_shows_its_warnings(orders):
     with wellhead.Producer(servers()) as p:
         p.produce("orders", "no JSON")
-    answer = orders("%%wellhead\nSELECT count(*) AS n FROM orders")
-    assert answer["n"] == [2] and answer.dropped_records[0].count == 1
-    assert "1 row of orders was dropped as invalid" in orders.html(answer)
+        p.produce("orders", '{"n": 9}')
+    for line, emit in [("", ""), ("", ""), ("--rows 3", "EMIT CHANGES")]:
+        answer = orders(f"%%wellhead {line}\nSELECT n FROM orders {emit}")
+        (warning,) = answer.warnings
+        assert answer["n"] == [1, 4, 9] and "1 row of orders was dropped as invalid" in warning
+        assert "1 row of orders was dropped as invalid" in answer._repr_html_()
+    for _ in range(2):
+        orders("%wellhead DROP TABLE IF EXISTS orders")
+        assert "the topic orders keeps its rows" in orders.err
 
 
 def test_a_query_that_goes_on(orders):
@@ -237,9 +261,10 @@ def test_declarations_parameters_and_live_limits(cells, tmp_path):
     with wellhead.Producer({"bootstrap.servers": f"embedded:{tmp_path}/events"}) as producer:
         for event in events:
             producer.produce("events", json.dumps(event))
-    assert "inferred" in repr(cells("%%wellhead\nDESCRIBE events"))
+    assert cells("%%wellhead\nDESCRIBE events")["column"] == ["n", "at"]
+    assert "inferred" in cells.out
     cells("least = 50")
-    cells("%%wellhead\nCREATE VIEW large AS SELECT n FROM events WHERE n >= $least")
+    cells("%%wellhead\nCREATE TEMPORARY VIEW large AS SELECT n FROM events WHERE n >= $least")
     assert cells("%%wellhead\nSELECT count(*) AS c FROM large")["c"] == [10]
     assert cells("%%wellhead\nSELECT n FROM large EMIT CHANGES LIMIT 2")["n"] == [50, 51]
     assert cells("%%wellhead --rows 3\nSELECT n FROM events EMIT CHANGES")["n"] == [0, 1, 2]
@@ -247,34 +272,27 @@ def test_declarations_parameters_and_live_limits(cells, tmp_path):
     assert cells(f"%%wellhead\n{windows}")["c"] == [20, 20]
 
 
-def test_declarations_can_be_repeated_edited_and_dropped(orders):
-    stream = "CREATE STREAM o (item string, n int) WITH (topic = 'orders')"
-    for least, want in [(0, 2), (0, 2), (2, 1)]:
-        orders(f"%%wellhead\n{stream}; CREATE VIEW v AS SELECT * FROM o WHERE n > {least}")
-        orders("%wellhead ./data")
-        assert len(orders("%wellhead SELECT * FROM v")) == want
-    orders("%%wellhead\nCREATE VIEW IF NOT EXISTS v AS SELECT * FROM o")
-    assert "nope" in orders.mistake("%%wellhead\nCREATE VIEW v AS SELECT nope FROM o")
-    assert len(orders("%wellhead SELECT * FROM v")) == 1
-    for _ in range(2):
-        orders("%%wellhead\nDROP VIEW IF EXISTS v")
-    assert "no stream or table v" in orders.mistake("%wellhead SELECT * FROM v")
-    orders("%wellhead ./other")
-    assert "no stream or table o" in orders.mistake("%wellhead SELECT * FROM o")
+@pytest.mark.parametrize("place", ["./data", "own", "its address"])
+def test_the_cells_keep_their_connection_until_they_name_another_cluster(cells, place):
+    with wellhead.Broker("data", "127.0.0.1:0") as own:
+        cells.shell.user_ns["own"] = own
+        place = own.listen if place == "its address" else place
+        wellhead.load(ORDERS, "orders", own)
+        cells(f"%wellhead {place}")
+        cells("%wellhead CREATE TEMPORARY VIEW v AS SELECT item, n / 2 AS n FROM orders")
+        cells(f"%wellhead {place}")
+        assert cells("%wellhead SELECT n FROM v")["n"] == [0, 2]
+        view = wellhead.table("v").select("n")
+        assert view.to_pylist() == wellhead.notebook.live(view, rows=2).to_pylist()
+        assert view.to_pylist() == [{"n": 0}, {"n": 2}]
+        cells("%wellhead ./other")
+        assert "no stream or table v" in cells.mistake("%wellhead SELECT * FROM v")
 
 
-def test_a_stored_definition_can_be_repeated_but_is_not_replaced_unasked(orders):
-    cell = """%%wellhead --server
-        CREATE STREAM other (a int) WITH (partitions = 1);
-        -- The totals.
-        create view v AS SELECT * FROM orders;
-        CREATE TABLE t AS SELECT item, sum(n) AS n FROM v GROUP BY item"""
-    orders(cell)
-    orders(cell)
-    assert orders.out == "other is unchanged\nv is unchanged\nt is unchanged\n"
-    assert "use CREATE OR REPLACE" in orders.mistake(cell.replace("sum(n)", "count(*)"))
-    assert "--server" in orders.mistake("%%wellhead\nDROP TABLE IF EXISTS t")
-    assert orders("%wellhead SELECT sum(n) AS n FROM t")["n"] == [5]
+def test_a_line_may_be_a_statement_that_changes_rows(orders, tmp_path):
+    orders("%wellhead INSERT INTO orders (item, n) VALUES ('tea/jam', 2)")
+    assert orders("%wellhead SELECT sum(n) AS n FROM orders")["n"] == [7]
+    assert {p.name for p in tmp_path.iterdir()} - {"ipython"} == {"data"}
 
 
 def test_the_connection_has_its_broker(orders, broker):
@@ -290,15 +308,9 @@ def test_every_table_displays_utc(orders):
     import pandas
 
     frame = pandas.DataFrame({"at": pandas.to_datetime(["2024-01-01"]).tz_localize("Europe/Oslo")})
-    orders.shell.user_ns["frame"] = frame
     wellhead.load(frame, "times")
-    for value in [
-        orders("%wellhead SELECT * FROM frame"),
-        orders("%wellhead SELECT * FROM times"),
-        wellhead.table("times"),
-    ]:
+    for value in [orders("%wellhead SELECT * FROM times"), wellhead.table("times")]:
         assert re.search("2023-12-31 23:00:00.*times in UTC", orders.html(value))
-    assert list(orders("%wellhead DESCRIBE frame")) == [{"column": "at", "type": "timestamp"}]
 
 
 def test_limits_hold_for_every_live_source(orders):
@@ -310,6 +322,8 @@ def test_limits_hold_for_every_live_source(orders):
     assert len(live("SELECT * FROM many EMIT CHANGES LIMIT 0")) == 0
     for source in ["many", wellhead.table("many"), wellhead.table("many").to_arrow]:
         assert len(live(source, rows=5)) == 5
+    assert live(wellhead.table("many").select("k", "_offset"), rows=1).columns == ["k", "_offset"]
+    assert live("SELECT n FROM many WHERE n = ?", rows=1, params=[7])["n"] == [7]
 
 
 def test_a_background_view_replaces_that_of_an_earlier_run(monkeypatch):
@@ -337,5 +351,6 @@ def test_options_may_quote_column_names(orders, monkeypatch):
 
 
 def test_the_listing_omits_the_internal_topics_of_queries(orders):
-    orders("%%wellhead --server\nCREATE TABLE t AS SELECT item, sum(n) FROM orders GROUP BY item")
+    orders("%wellhead CREATE MATERIALIZED VIEW t AS SELECT item, sum(n) FROM orders GROUP BY 1")
+    orders("%wellhead SELECT * FROM t")
     assert repr(orders("%wellhead")).splitlines()[0].endswith(": 2 topics")

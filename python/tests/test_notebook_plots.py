@@ -1,5 +1,7 @@
 """The series of a plot."""
 
+from decimal import Decimal
+
 import pyarrow as pa
 import pytest
 from matplotlib.figure import Figure
@@ -23,6 +25,7 @@ def drawn(columns, y=None, by=None, kind=None, key=()):
     [
         ({}, {}, {"a": [3, 1], "b": [4, 2]}),
         ({"g": [10, 9, 10, 9]}, {}, {"9": [4, 2], "10": [3, 1]}),
+        ({"g": [Decimal(10), Decimal(9)] * 2}, {}, {"9": [4, 2], "10": [3, 1]}),
         ({"g": [0.5, 1, 0.5, 1]}, {"key": ["g", "x"]}, {"0.5": [3, 1], "1": [4, 2]}),
         ({"g": ["a", None] * 2}, {}, {"a": [3, 1], "null": [4, 2]}),
         ({"x": [1, 2, 3, 4]}, {}, {"a": [1, 3], "b": [2, 4]}),

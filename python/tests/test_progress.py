@@ -40,15 +40,11 @@ def test_a_reading_in_words():
 
 
 def test_a_topic(broker, topic, screen):
-    pytest.importorskip("datafusion")
     wellhead.load(({"n": i} for i in range(1000)), topic, broker)
-    counted = wellhead.sql(f'SELECT count(*) AS n FROM "{topic}"', bootstrap=broker)
-    assert counted.to_pylist() == [{"n": 1000}]
-    for thread in threading.enumerate():
-        if thread.name == "wellhead-progress":
-            thread.join(30)
-    assert screen.last[-1].startswith(f"{topic}: 1,000 rows in ")
     table = wellhead.table(topic, bootstrap=broker)
+    assert table.to_arrow().num_rows == 1000
+    reading = _progress._watch._over[0]
+    assert reading.summary(reading.ended).startswith(f"{topic}: 1,000 rows in ")
     assert table.share(type("Reading", (), {"rows": 250})) == 0.25
 
 
@@ -75,10 +71,6 @@ def test_work_without_rows_shows_its_time(screen):
     screen.show = lambda lines: (screen.lines.extend(lines), shown.set())
     with _progress.running("the query"):
         assert shown.wait(30)
+    _progress._watch._thread.join(30)
     assert screen.lines[0].startswith("the query has been running for ")
-
-
-def test_a_table_counts_its_rows(broker, topic, screen):
-    wellhead.load([{"n": 1}, {"n": 2}], topic, broker)
-    wellhead.table(topic, bootstrap=broker).to_arrow()
-    assert [(r.name, r.rows) for r in _progress._watch._over][0] == (topic, 2)
+    assert screen.last[0].startswith("the query ran for ")

@@ -4,6 +4,8 @@ without a schema, and what was left out is told."""
 import json
 
 import pytest
+from test_queue import create_topic
+from test_queue import secured as secured
 
 import wellhead
 from wellhead.streams import App, count
@@ -172,3 +174,27 @@ def test_what_is_not_there(broker):
         .list_topics(timeout=10)
         .topics
     )
+
+
+def test_a_view_is_read_by_every_engine(broker, group):
+    name = group.replace("-", "_")
+    with wellhead.connect(broker) as db:
+        db.execute(f"""CREATE TABLE {name} (n bigint); INSERT INTO {name} VALUES (3), (7);
+            CREATE VIEW {name}_halves AS SELECT n, n / 2 AS half FROM {name}""")
+        halves = wellhead.table(f"{name}_halves", bootstrap=db).select("half")
+    assert halves.to_pylist() == [{"half": 1}, {"half": 3}]
+    assert polars.DataFrame(halves)["half"].to_list() == [1, 3]
+    assert duckdb.sql("SELECT sum(half) FROM halves").fetchall() == [(4,)]
+    assert halves.dataset().scanner(columns=["half"]).count_rows() == 2
+
+
+def test_a_connection_lends_its_properties(secured):
+    create_topic(secured.root, "t")
+    for operation in ("read", "write"):
+        secured.grant(operation, "topic", "t")
+    with wellhead.connect(secured.config) as db:
+        with wellhead.Producer(secured.config) as producer:
+            producer.produce("t", '{"n": 1}')
+        assert wellhead.table("t", bootstrap=db).to_pylist() == [{"n": 1}]
+        with pytest.raises(wellhead.KafkaException, match="(?i)authentication"):
+            wellhead.table("t", bootstrap=db, sasl_password="wrong", timeout=5).to_arrow()

@@ -26,7 +26,6 @@ def interruptibly(work: Callable[[], T], cancellation: _Cancellation) -> T:
     try:
         return watcher.call(work)
     except BaseException as e:
-        # DataFusion also turns a KeyboardInterrupt in a callback into an error of its own.
         if watcher.is_interrupted or isinstance(e, KeyboardInterrupt):
             cancellation.cancel()
             raise KeyboardInterrupt from None

@@ -2,14 +2,14 @@
 
 import json
 import logging
-from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any, Dict, List, Mapping, Optional
 
-from ._broker import Bootstrap
+from ._broker import Bootstrap, nearest_cluster
 from ._connection import Connection
+from ._dbapi_errors import Error
 from ._parameters import AsOf, as_of_ms
 from ._topic_table import TopicTable, _Cluster, _Topic, quoted
-from ._wellhead import KafkaError, KafkaException, _Connection, _SessionSettings
+from ._wellhead import KafkaError, KafkaException
 from .admin import AdminClient
 
 if TYPE_CHECKING:
@@ -42,7 +42,8 @@ def table(
 
     `bootstrap`: `host:port`, a `Broker`, a `Connection`, or `embedded://./data`, which opens a
         broker on that directory if necessary. Defaults to this process's only broker, then
-        $WELLHEAD_BOOTSTRAP, then localhost:9092.
+        $WELLHEAD_BOOTSTRAP, then localhost:9092. A connection lends its properties, and also its
+        temporary names unless you pass further properties.
     `schema`, `key`, `format`, `key_format`, `time`: as in `streams.App.stream`. Without a schema,
         the name resolves as in SQL: by the catalog, a stored schema, the registry or inference.
     `latest`: keep only the latest record per key, like `streams.App.table`. A name that resolves to
@@ -65,7 +66,7 @@ def table(
         if schema is not None or format not in (None, "json"):
             relation: Dict[str, Any] = {"source": declare(topic, schema, key, format or "json")}
         else:
-            relation = _resolve(cluster, topic, timeout, time_ms)
+            relation = _resolve(cluster, own, topic, timeout, time_ms)
         source = relation["source"]
         if source is None:
             if key or key_format or time or latest or strict:
@@ -91,21 +92,34 @@ def table(
     given = dict(config or {})
     for name, value in properties.items():
         given[name if "." in name else name.replace("_", ".")] = value
+    own = None
+    if isinstance(named := nearest_cluster() if bootstrap is None else bootstrap, Connection):
+        # It knows its temporary names, but cannot take other properties.
+        own = None if given else named
+        bootstrap, given = named, named._config | given
     cluster = _Cluster(bootstrap, given)
     return TopicTable(_Topic(cluster, resolve), ["*"], timeout)
 
 
-def _resolve(cluster: _Cluster, name: str, timeout: float, time_ms: int | None) -> Dict[str, Any]:
-    # The caller's own connection has its time zone and temporary names.
-    named = cluster.named()
-    own = named if isinstance(named, Connection) else None
-    with ExitStack() as resources:
-        if own is None:
-            native = _Connection(cluster.properties(), timeout, None, _SessionSettings())
-            resources.callback(native.close)
-        else:
-            native = own._open()
-        relation, warnings = native.relation(quoted(name))
+def _resolve(
+    cluster: _Cluster, own: Connection | None, name: str, timeout: float, time_ms: int | None
+) -> Dict[str, Any]:
+    properties = dict(cluster.properties())
+
+    def connect() -> Connection:
+        if own is not None and not own.closed:
+            return own
+        return Connection(properties, timeout=timeout)
+
+    try:
+        connection = connect()
+    except Error as e:
+        raise (e.__context__ or e) from None  # the KafkaException or ValueError, as from a scan
+    try:
+        relation, warnings = connection._open().relation(quoted(name))
+    finally:
+        if connection is not own:
+            connection.close()
     for warning in warnings:
         logging.getLogger("wellhead").warning(warning)
     if relation is None:
@@ -118,9 +132,9 @@ def _resolve(cluster: _Cluster, name: str, timeout: float, time_ms: int | None) 
         query = f"SELECT {', '.join(map(quoted, columns))} FROM {quoted(name)}"
         if time_ms is not None:
             query += f" FOR SYSTEM_TIME AS OF {time_ms}"
-        return (own or Connection(dict(cluster.properties()), timeout=timeout)).stream(query + limit)
+        return connect().stream(query + limit)
 
-    return {**json.loads(relation), "select": select}
+    return {**json.loads(relation), "select": select, "connect": connect}
 
 
 def _replace_key(relation: Dict[str, Any], declared: Dict[str, Any]) -> None:

@@ -53,18 +53,18 @@ class _Cluster:
         self._address: Optional[str] = None
         self._broker: Optional[Broker] = None
 
-    def named(self) -> Bootstrap:
+    def _named(self) -> Bootstrap:
         return nearest_cluster() if self._bootstrap is None else self._bootstrap
 
     def client(self) -> List[Tuple[str, str]]:
         """The properties of a client that reads it."""
         if self._address is None:
-            self._address, self._broker = borrow(self.named())
+            self._address, self._broker = borrow(self._named())
         return [("bootstrap.servers", self._address), *self._config]
 
     def registry(self) -> Optional[str]:
         """Where the schemas of its topics are, if that is known."""
-        return self._registry or registry_of(self.named())
+        return self._registry or registry_of(self._named())
 
     def properties(self, address: Optional[str] = None) -> List[Tuple[str, str]]:
         """The properties of a SQL session. `address` is from a caller that holds the broker."""
@@ -98,7 +98,7 @@ class _Topic:
 
     @cached_property
     def relation(self) -> Dict[str, Any]:
-        """Its `source`, and the rest of `resolve` in src/relation.rs if a connection resolved it."""
+        """Its `source`, and what `resolve` in src/relation.rs adds if a connection resolved it."""
         return self._resolve()
 
     @property
@@ -268,7 +268,8 @@ class TopicTable:
 
         self._begin_query()
         if self._topic.is_view:
-            return read(self._view().to_arrow())
+            with running(f"the scan of {self.name}"):
+                return read(self._view().to_arrow())
         cancellation = _Cancellation()
         scan = SimpleNamespace(__arrow_c_stream__=partial(self._scan, cancellation=cancellation))
         with running(f"the scan of {self.name}"):
@@ -294,7 +295,7 @@ class TopicTable:
     def _warn_if_stale(self) -> None:
         """Logs a warning if a stored query that feeds the topic is stopped or behind."""
         topic = self._topic
-        # The session warns whenever it resolves a name.
+        # Resolving the name has the same warnings, and a view's query fails instead.
         is_resolved_now = "relation" not in vars(topic) and "columns" in topic.relation
         if is_resolved_now or topic.is_view:
             return

@@ -4,7 +4,6 @@ from html import escape
 from typing import Any, Dict, Iterator, List, Sequence, Tuple
 
 from .._text import table_lines
-from .._dropped import DroppedRecords
 from ..streams._frame import _cell
 
 #: Rows that a cell shows.
@@ -15,17 +14,12 @@ class QueryResult:
     """The result of a query, held in memory.
 
     Convert it with `to_pandas()`, `to_polars()`, `to_arrow()` or `to_pylist()`, or pass it to any
-    Arrow consumer. `dropped_records` lists the input that the query dropped, and `caption` is the
-    line displayed below the rows.
+    Arrow consumer. `caption` and `warnings` are the lines displayed below the rows.
     """
 
-    def __init__(
-        self, table: Any, dropped: Sequence[DroppedRecords] = (), warnings: Sequence[str] = ()
-    ) -> None:
+    def __init__(self, table: Any, warnings: Sequence[str] = ()) -> None:
         self._table = table
-        #: Rows that are in no answer, and why.
-        self.dropped_records = list(dropped)
-        #: Other notes on the result, such as the count of overflows.
+        #: Notes on the result, such as the records that the query has dropped.
         self.warnings = list(warnings)
         #: What stands below the rows.
         self.caption = f"{len(self):,} row{'' if len(self) == 1 else 's'}"
@@ -80,7 +74,7 @@ class QueryResult:
     def _foot(self) -> List[str]:
         has_zone = any(getattr(field.type, "tz", None) for field in self._table.schema)
         caption = f"{self.caption}; times in UTC" if has_zone else self.caption
-        return [caption, *map(str, self.dropped_records), *self.warnings]
+        return [caption, *self.warnings]
 
     def __repr__(self) -> str:
         return "\n".join(table_lines(self.columns, self._cells()) + self._foot())
@@ -99,4 +93,3 @@ def html(names: Sequence[str], rows: Sequence[Sequence[str]], foot: Sequence[str
     if not names:
         return below
     return f"<table><thead><tr>{head}</tr></thead><tbody>{body}</tbody></table>{below}"
-

@@ -11,8 +11,9 @@ from typing import Any, Callable, Deque, Dict, List, Optional, Sequence, Tuple
 
 import pyarrow as pa  # type: ignore[import-untyped,import-not-found,unused-ignore]
 
+from .._connection import Connection
+from .._dropped import left_out
 from .._frames import with_index_columns
-from .._dropped import DroppedRecords, left_out
 from .._wellhead import _Query
 from ..streams._frame import Frame
 
@@ -24,10 +25,12 @@ _TRUNCATED = f"older rows were discarded: a live view keeps about the last {KEPT
 class Rows:
     """Rows of a query that goes on. `close()` leaves nothing behind."""
 
-    def __init__(self, query: _Query) -> None:
+    def __init__(self, query: _Query, connection: Connection) -> None:
         #: What closes after the query.
         self.resources = ExitStack()
         self._query = query
+        #: An unreferenced connection would close.
+        self._connection = connection
         self.warnings = query.warnings()
         self._key = self._query.key()
         self._latest: Dict[str, Tuple[Any, ...]] = {}
@@ -82,8 +85,9 @@ class Rows:
             return self._schema.empty_table()
         return pa.concat_tables([pa.table(f) for f in self._last]).select(self.names)
 
-    def told(self) -> List[DroppedRecords]:
-        return left_out(self._query.told(), False)
+    def dropped(self) -> List[str]:
+        """Describes the records that the query has dropped so far."""
+        return list(map(str, left_out(self._query.told(), False)))
 
     def close(self) -> None:
         self._query.close()
@@ -119,7 +123,7 @@ class Polled:
     def table(self) -> Any:
         return self._table
 
-    def told(self) -> Sequence[DroppedRecords]:
+    def dropped(self) -> Sequence[str]:
         return ()
 
     def close(self) -> None:

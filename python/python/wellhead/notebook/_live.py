@@ -7,6 +7,7 @@ screen, and that what it opened is closed by then.
 import json
 import sys
 import time
+from contextlib import ExitStack
 from typing import Any, Callable, Optional, Sequence
 
 from .. import _large
@@ -43,7 +44,7 @@ def _execution_count() -> Optional[int]:
 
 
 def _now(looked_at: Any) -> Shown:
-    answer = Shown(looked_at.table(), looked_at.told(), looked_at.warnings)
+    answer = Shown(looked_at.table(), [*looked_at.dropped(), *looked_at.warnings])
     answer.from_end, answer.key = looked_at.from_end, looked_at.key
     answer._cell = _execution_count()
     return answer
@@ -51,7 +52,7 @@ def _now(looked_at: Any) -> Shown:
 
 def plot_once(result: QueryResult, picture: Plot) -> QueryResult:
     """Displays the plot of a complete result, instead of its rows."""
-    shown = Shown(result.to_arrow(), result.dropped_records, result.warnings)
+    shown = Shown(result.to_arrow(), result.warnings)
     shown._cell = _execution_count()
     picture.show(shown)
     return shown
@@ -72,8 +73,8 @@ def live(
 
     `what` is a continuous query, a topic name, a table of a running streams application, or a
     function that returns a table. The view refreshes at intervals of `every` seconds until the cell
-    is interrupted or the `seconds` or `rows` limit is reached. `params` has the values of the query's
-    placeholders.
+    is interrupted or the `seconds` or `rows` limit is reached. `params` has the values of the
+    query's placeholders.
     """
     return follow(opened(what, bootstrap, params), _Table(), seconds, rows, every)
 
@@ -109,28 +110,32 @@ def started(connection: Connection, script: str, params: Parameters) -> Optional
     """None, and runs nothing, unless the script ends with a query with EMIT."""
     with translated():
         query = connection._open().follow(script, encode_for_connection(params))
-    return None if query is None else Rows(query)
+    return None if query is None else Rows(query, connection)
 
 
 def _of_topic(table: TopicTable) -> Rows:
     topic = table._topic
     if topic.as_of_ms is not None:
         raise ValueError(f"{table.name} has as_of, so it does not change")
-    connection = Connection(dict(topic.cluster.properties()))
-    if not topic.is_view:
-        columns = list(topic.columns.items())
-        connection._open().declare_topic(table.name, json.dumps(topic.source), columns)
-    return _on_own(connection, f"SELECT * FROM {quoted(table.name)}", None)
+    columns = ", ".join(name if name == "*" else quoted(name) for name in table._wanted)
+    query = f"SELECT {columns} FROM {quoted(table.name)}"
+    if topic.is_view:
+        return _of_text(topic.relation["connect"](), query, None)
+
+    # The table's own options apply, whatever the cluster has declared under that name.
+    def start(connection: Connection) -> Rows:
+        source, types = json.dumps(topic.source), list(topic.columns.items())
+        connection._open().declare_topic(table.name, source, types)
+        return _of_text(connection, query, None)
+
+    return _on_new_connection(dict(topic.cluster.properties()), start)
 
 
-def _on_own(connection: Connection, text: str, params: Parameters) -> Rows:
+def _on_new_connection(address: Any, start: Callable[[Connection], Rows]) -> Rows:
     """The connection closes with the rows."""
-    try:
-        rows = _of_text(connection, text, params)
-    except BaseException:
-        connection.close()
-        raise
-    rows.resources.callback(connection.close)
+    with ExitStack() as resources:
+        rows = start(resources.enter_context(Connection(address)))
+        rows.resources = resources.pop_all()
     return rows
 
 
@@ -152,7 +157,7 @@ def opened(what: Any, bootstrap: Optional[Bootstrap], params: Parameters) -> Any
         at = nearest_cluster() if bootstrap is None else bootstrap
         if isinstance(at, Connection):
             return _of_text(at, what, params)
-        return _on_own(Connection(at), what, params)
+        return _on_new_connection(at, lambda connection: _of_text(connection, what, params))
     if callable(what):
         return Polled(what)
     if hasattr(what, "frame"):  # a table of streams
@@ -213,7 +218,7 @@ def _part(answer: Shown) -> QueryResult:
     """The rows that are shown: the first ones, of a stream the last ones."""
     hidden = len(answer) - SHOWN
     if hidden <= 0 or not answer.from_end:
-        return QueryResult(answer.to_arrow(), answer.dropped_records, answer.warnings)
-    part = QueryResult(answer.to_arrow().slice(hidden), answer.dropped_records, answer.warnings)
+        return QueryResult(answer.to_arrow(), answer.warnings)
+    part = QueryResult(answer.to_arrow().slice(hidden), answer.warnings)
     part.caption = f"the last {SHOWN} of {len(answer):,} rows"
     return part

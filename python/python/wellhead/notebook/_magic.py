@@ -7,6 +7,7 @@ say, and that a mistake is told in a few lines and not by a page of calls.
 import os
 import re
 import shlex
+import sys
 from typing import Any, Dict, List, Optional, Tuple
 
 from IPython.core.error import UsageError  # type: ignore[import-not-found,unused-ignore]
@@ -19,10 +20,12 @@ from IPython.core.magic import (  # type: ignore[import-not-found,unused-ignore]
 from .. import _broker
 from .._broker import EMBEDDED, Bootstrap, Broker, borrow, give_back, nearest_cluster
 from .._connection import Connection
-from .._dbapi_errors import Error
+from .._dbapi_errors import Error, translated
+from .._parameters import encode_for_connection
 from .._progress import running
 from .._wellhead import KafkaException, _placeholders
 from ..admin import AdminClient
+from ..streams._frame import Frame
 from ._answer import QueryResult
 from ._live import _Table, follow, plot_once, started
 from ._plot import Plot
@@ -33,9 +36,13 @@ PATIENCE_S = 5.0
 
 _ADDRESS = re.compile(r"(\[[0-9a-fA-F:]+\]|[\w.-]+):\d{1,5}(,(\[[0-9a-fA-F:]+\]|[\w.-]+):\d{1,5})*")
 _QUESTION = re.compile(
-    r"(SELECT|WITH|VALUES|FROM|COPY|EXPLAIN)\b\s*[^.]|(DESCRIBE|SHOW|CREATE|DROP)\s", re.I
+    r"(SELECT|WITH|VALUES|FROM|COPY|EXPLAIN)\b\s*[^.]"
+    r"|(DESCRIBE|SHOW|SET|CREATE|ALTER|DROP|INSERT|UPDATE|DELETE|TRUNCATE"
+    r"|PAUSE|RESUME|TERMINATE|SKIP|REPLAY)\s",
+    re.I,
 )
 _PLACE = re.compile(r"\(line (\d+), column (\d+)[^)]*\)")
+_UNKNOWN_NAME = re.compile(r"there is no stream or table (\w+)(?![\w./-])")
 #: A text in quotes, or else the `#` that begins a comment. An apostrophe in a word opens nothing.
 _COMMENT = re.compile(r"""(?<!\w)(?:"[^"]*"|'[^']*')|(?<!\S)(#)""")
 
@@ -45,6 +52,8 @@ USAGE = """\
 %%wellhead [NAME] [OPTIONS]         run SQL; the result is the cell's value, also assigned to NAME
 options with EMIT CHANGES: --seconds N, --rows N, --every N
 plots: --plot X,Y[,Y...], --by COLUMN[,COLUMN...], --kind line|bar|scatter"""
+#: They are reported without a traceback.
+_MISTAKES = (Error, KafkaException, ValueError, TypeError, ImportError, OSError, RuntimeError)
 _LIVE_OPTIONS = ("seconds", "rows", "every")
 _PLOT_OPTIONS = ("plot", "by", "kind")
 
@@ -56,7 +65,7 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
     def __init__(self, shell: Any) -> None:
         super().__init__(shell)
         self._notebook = shell
-        #: What `%wellhead` has named. None: the only broker of this process, else as for the command.
+        #: What `%wellhead` has named. Without it, the cells use `nearest_cluster()`.
         self._at: Optional[Bootstrap] = None
         #: The broker that was opened for the cells.
         self._lent: Optional[Broker] = None
@@ -77,10 +86,8 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
             if isinstance(self._at, Connection):
                 return self._at
             return Cluster(nearest_cluster() if self._at is None else self._at, PATIENCE_S)
-        except (
-            Error, KafkaException, ValueError, TypeError, ImportError, OSError, RuntimeError
-        ) as e:
-            raise UsageError(_words(e, cell or line)) from None
+        except _MISTAKES as e:
+            raise UsageError(_words(e, cell or line, self._notebook.user_ns)) from None
 
     def close(self) -> None:
         """Lets go of the cluster; a broker that was opened for the cells closes."""
@@ -103,6 +110,8 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
             return at
         if self._own is None or self._own[1] != at:
             self._close_own()
+            if isinstance(at, str) and self._at is None and _ADDRESS.fullmatch(at):
+                _check_reachable(at)
             self._own = Connection(at), at
         return self._own[0]
 
@@ -122,14 +131,7 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
             self._mean(given)
             return
         if _ADDRESS.fullmatch(where):
-            with AdminClient({"bootstrap.servers": where}) as admin:
-                try:
-                    admin.list_topics(timeout=PATIENCE_S)
-                except KafkaException as e:
-                    raise ValueError(
-                        f"cannot connect to {where} ({e.args[0].str()}). Start a broker there "
-                        "with `wellhead serve`, or open one in this notebook: %wellhead ./data"
-                    ) from None
+            _check_reachable(where)
             if where != self._at:
                 self.close()
             self._mean(where)
@@ -144,7 +146,8 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
         _, lent = borrow(EMBEDDED + folder)
         broker = lent or _broker._open_on(folder)
         if broker is self._at:
-            return give_back(lent)
+            give_back(lent)
+            return
         self.close()
         self._lent = lent
         self._mean(broker)
@@ -174,6 +177,17 @@ class Wellhead(Magics):  # type: ignore[misc,unused-ignore]
         """The variables that a cell's `$name` placeholders stand for."""
         variables = self._notebook.user_ns
         return {name: variables[name] for name in _placeholders(text) if name in variables}
+
+
+def _check_reachable(address: str) -> None:
+    with AdminClient({"bootstrap.servers": address}) as admin:
+        try:
+            admin.list_topics(timeout=PATIENCE_S)
+        except KafkaException as e:
+            raise ValueError(
+                f"cannot connect to {address} ({e.args[0].str()}). Start a broker there "
+                "with `wellhead serve`, or open one in this notebook: %wellhead ./data"
+            ) from None
 
 
 def _uncommented(line: str) -> str:
@@ -221,19 +235,30 @@ def _plot(options: Dict[str, str]) -> Optional[Plot]:
 def _execute(
     connection: Connection, text: str, parameters: Dict[str, Any]
 ) -> Optional[QueryResult]:
-    with running("the query"):
-        cursor = connection.execute(text, parameters)
-    if cursor.message:
-        print(cursor.message)
-    return None if cursor.description is None else QueryResult(cursor.to_arrow())
+    # Python would show the warning of a cursor only in the first run of a cell.
+    with running("the query"), translated():
+        native = connection._open()
+        rows, _, message, warnings = native.execute(text, encode_for_connection(parameters))
+    if message:
+        print(message)
+    if rows is not None:
+        return QueryResult(Frame(rows.with_durations()).to_arrow(), warnings)
+    for warning in warnings:
+        print(f"Warning: {warning}", file=sys.stderr)
+    return None
 
 
-def _words(e: BaseException, text: str) -> str:
+def _words(e: BaseException, text: str, variables: Dict[str, Any]) -> str:
     """An error in words, with the place in the cell that it speaks of."""
     first: Any = e.args[0] if e.args else None
     said = first.str() if isinstance(e, KafkaException) and hasattr(first, "str") else str(e)
     lines = text.splitlines()
-    place = _PLACE.search(said)
+    place, unknown = _PLACE.search(said), _UNKNOWN_NAME.search(said)
+    if unknown and hasattr(variables.get(name := unknown[1]), "__arrow_c_stream__"):
+        said = (
+            f"{name} is a variable of this notebook, which SQL cannot read. Load it first: "
+            f'wellhead.load({name}, "{name}")'
+        )
     at = (int(place[1]) - 1, int(place[2]) - 1) if place else None
     if at is None or not 0 <= at[0] < len(lines):
         return said

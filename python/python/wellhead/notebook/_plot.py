@@ -61,8 +61,8 @@ class Plot:
         self._figure.savefig(png, format="png")
         image: Any = Image
         self._update("image", image(data=png.getvalue(), format="png"))
-        if notes := [*map(str, result.dropped_records), *result.warnings]:
-            self._update("notes", Line("\n".join(notes)))
+        if result.warnings:
+            self._update("notes", Line("\n".join(result.warnings)))
 
     def _update(self, part: str, value: object) -> None:
         if part in self._handles:

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
+from decimal import Decimal
 from typing import Any
 
 import pyarrow as pa  # type: ignore[import-untyped,import-not-found,unused-ignore]
@@ -113,9 +114,9 @@ def _groups(table: Any, by: list[str]) -> dict[tuple[str, ...], list[int]]:
     for row in range(len(table)):
         groups.setdefault(tuple(label(column[row]) for column in columns), []).append(row)
 
-    def order(group: tuple[str, ...]) -> list[tuple[float, str]]:
+    def order(group: tuple[str, ...]) -> list[tuple[float | Decimal, str]]:
         values = [column[groups[group][0]] for column in columns]
-        return [(v if isinstance(v, (int, float)) else 0, label(v)) for v in values]
+        return [(v if isinstance(v, (int, float, Decimal)) else 0, label(v)) for v in values]
 
     return {group: groups[group] for group in sorted(groups, key=order)}
 
