@@ -1,11 +1,11 @@
-"""A broker, and the three engines that run one-off queries on it."""
+"""A broker, and the two engines that run one-off queries on it."""
 
 import json
 import os
 import re
 import socket
 import subprocess
-import sys
+import warnings
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -13,15 +13,49 @@ from typing import Any
 from urllib.request import urlopen
 
 import pytest
-from test_console import call
 
 import wellhead
+from wellhead._wellhead import _use_datafusion
 from wellhead.admin import AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
 
-ENGINES = ["package", "streams", "standalone"]
+#: Go, C and builds without the feature `sql` have only the second.
+ENGINES = ["datafusion", "streams"]
 Rows = list[list[str | None]]
 #: A key, a JSON value or None for a tombstone, and a timestamp.
 Record = tuple[str | bytes, dict[str, Any] | None, int]
+
+
+def connect(engine: str, address: Any, **options: Any) -> wellhead.Connection:
+    """A connection that runs its one-off queries on this engine."""
+    assert _use_datafusion(engine != "streams"), "the module was built without DataFusion"
+    try:
+        db = wellhead.connect(address, **options)
+        # A connection keeps the engine of its first query.
+        db.execute("SELECT 1")
+    finally:
+        _use_datafusion(True)
+    return db
+
+
+@contextmanager
+def reported() -> Iterator[list[str]]:
+    """The texts of the block's warnings, once it has ended."""
+    texts: list[str] = []
+    with warnings.catch_warnings(record=True, action="always") as caught:
+        yield texts
+    texts += [str(w.message) for w in caught if w.category is wellhead.dbapi.Warning]
+
+
+def rows(broker: Any, query: str, parameters: Any = None) -> list[dict[str, Any]]:
+    with wellhead.connect(broker.bootstrap_servers) as db:
+        return db.execute(query, parameters).to_pylist()
+
+
+def write(broker: Any, topic: str, values: Iterable[Any]) -> None:
+    with wellhead.Producer({"bootstrap.servers": broker.bootstrap_servers}) as producer:
+        for value in values:
+            producer.produce(topic, json.dumps(value))
+        assert producer.flush(60) == 0
 
 
 def text_rows(rows: Iterable[Iterable[Any]]) -> Rows:
@@ -83,24 +117,18 @@ class Node:
             raise ValueError(done.stderr)
         return done.stdout
 
-    def run(self, engine: str, sql: str, *params: Any) -> Any:
-        """The engine's output. Raises ValueError with its error."""
-        if engine == "standalone":
-            values = [f"--param={n}={json.dumps(value)}" for n, value in enumerate(params, 1)]
-            return self.command("sql", "--json", "-e", sql, *values)
-        with pytest.MonkeyPatch.context() as patch:
-            if engine == "streams":
-                patch.setitem(sys.modules, "wellhead._executor", None)
-            result = call(self.console, "sql/run", sql=sql, params=params)
-        if "error" in result:
-            raise ValueError(result["error"])
-        return result
+    def run(self, engine: str, sql: str, *params: Any) -> dict[str, Any]:
+        """The output of a script on a new connection. Raises ValueError with its error."""
+        try:
+            with connect(engine, self.broker) as db, reported() as notes:
+                cursor = db.execute(sql, params)
+        except wellhead.dbapi.DatabaseError as error:
+            raise ValueError(str(error)) from error
+        found = cursor.fetchall() if cursor.description else []
+        return {"rows": found, "warnings": notes, "message": cursor.message}
 
     def rows(self, engine: str, sql: str, *params: Any) -> Rows:
-        result = self.run(engine, sql, *params)
-        if engine == "standalone":
-            return text_rows(json.loads(line).values() for line in result.splitlines())
-        return text_rows(result["rows"])
+        return text_rows(self.run(engine, sql, *params)["rows"])
 
 
 @contextmanager

@@ -2,10 +2,8 @@
 
 import datetime
 import random
-import subprocess
 import time
 from collections.abc import Callable, Iterator
-from pathlib import Path
 from typing import Any
 
 import duckdb
@@ -14,6 +12,7 @@ import pytest
 from one_off import ENGINES, Node, Record, start_node, text_rows
 
 import wellhead
+from wellhead import dbapi
 
 DAY_MS = 86_400_000
 NOW_MS = int(time.time() * 1000)
@@ -53,12 +52,12 @@ def past(time_ms: int, column: str = "stamp") -> str:
 
 
 DECLARATIONS = f"""
-    CREATE TABLE t (k string KEY, n int) WITH (topic = 'log');
-    CREATE TABLE e (k string KEY, n int, seen timestamp, twice AS n * 2)
+    CREATE TEMP TABLE t (k text PRIMARY KEY, n bigint) WITH (topic = 'log');
+    CREATE TEMP TABLE e (k text PRIMARY KEY, n bigint, seen timestamptz, twice AS n * 2)
         WITH (topic = 'log', timestamp = 'seen');
-    CREATE STREAM s (k string KEY, n int) WITH (topic = 'log');
-    CREATE VIEW odd AS SELECT k, n FROM t WHERE n % 2 = 1;
-    CREATE VIEW early AS SELECT k, n FROM t {AS_OF} 20;
+    CREATE TEMP STREAM s (k text KEY, n bigint) WITH (topic = 'log');
+    CREATE TEMP VIEW odd AS SELECT k, n FROM t WHERE n % 2 = 1;
+    CREATE TEMP VIEW early AS SELECT k, n FROM t {AS_OF} 20;
 """
 TABLES = {
     "never": (f"t {AS_OF} DATE '1970-01-01'", past(0)),
@@ -90,16 +89,12 @@ def test_rows_equal_those_of_duckdb(node: Node, oracle: Any, engine: str, query:
     assert expected and sorted(rows, key=str) == sorted(expected, key=str)
 
 
-def test_the_argument_of_table(
-    node: Node, oracle: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setenv("WELLHEAD_SQL_CACHE_DIR", str(tmp_path))
+def test_the_argument_of_table(node: Node, oracle: Any) -> None:
     moment = datetime.datetime(1970, 1, 1, microsecond=40_000)
     for as_of, time_ms in [(0, 0), (moment, 40), ("1970-01-01T00:00:00.060Z", 60)]:
         table = wellhead.table("log", bootstrap=node.broker, as_of=as_of).select("key", "n")
-        for rows in (table, wellhead.sql("SELECT * FROM t", t=table, cache=True)):
-            found = sorted((row["key"], row["n"]) for row in rows.to_pylist())
-            assert found == sorted(oracle.sql(past(time_ms)).fetchall())
+        found = sorted((row["key"], row["n"]) for row in table.to_pylist())
+        assert found == sorted(oracle.sql(past(time_ms)).fetchall())
     with pytest.raises(TypeError, match="as_of must be"):
         wellhead.table("log", bootstrap=node.broker, as_of=True)
 
@@ -123,19 +118,25 @@ def test_local_times_and_seconds_cause_a_warning(node: Node, oracle: Any) -> Non
         (f"s {AS_OF} 5", "WHERE _timestamp"),
         (f"t {AS_OF} n", "needs a constant timestamp"),
         (f"t {AS_OF} _timestamp", "needs a constant timestamp"),
-        (f"t {AS_OF} NULL", "needs a constant timestamp"),
+        (f"t {AS_OF} NULL", "needs a (constant )?timestamp"),
         (f"t {AS_OF} 'soon'", "soon"),
         (f"t {AS_OF} 5 {AS_OF} 6", "once"),
         (f"s JOIN (SELECT * FROM t) {AS_OF} 5 b ON true", "must follow the name"),
         (f"s JOIN t {AS_OF} TIMESTAMP 'soon' ON true", "soon"),
         (f"s JOIN t {AS_OF} (SELECT max(n) FROM t) ON true", "needs a constant timestamp"),
         ("t FOR SYSTEM_TIME ALL", "declare its topic as a stream"),
-        ("early EMIT CHANGES", "use a SELECT without EMIT"),
     ],
 )
 def test_invalid_clauses(node: Node, oracle: Any, rest: str, error: str) -> None:
     with pytest.raises(ValueError, match=error):
-        node.run("package", f"{DECLARATIONS} SELECT 1 FROM {rest}")
+        node.run("datafusion", f"{DECLARATIONS} SELECT 1 FROM {rest}")
+
+
+def test_a_past_table_cannot_be_followed(node: Node, oracle: Any) -> None:
+    with wellhead.connect(node.broker) as db:
+        db.execute(DECLARATIONS)
+        with pytest.raises(dbapi.ProgrammingError, match="use a SELECT without EMIT"):
+            db.subscribe("SELECT 1 FROM early")
 
 
 def ago(days: float) -> int:
@@ -167,7 +168,7 @@ class Table:
         wait_until(lambda: self.node.command("consume", self.topic, "-e", "-f", "%o") == offsets)
 
     def at(self, days: float, where: str = "true", engine: str = "streams") -> str:
-        sql = f"""CREATE TABLE t (k string KEY, v string) WITH (topic = '{self.topic}');
+        sql = f"""CREATE TEMP TABLE t (k text PRIMARY KEY, v text) WITH (topic = '{self.topic}');
             SELECT v FROM t {AS_OF} {ago(days)} WHERE {where} ORDER BY v"""
         try:
             return " ".join(str(v) for (v,) in self.node.rows(engine, sql))
@@ -216,32 +217,33 @@ def test_deleted_records_are_never_taken_for_absent_rows(node: Node, topic: str)
             assert of_b in table.at(5, "k = 'b'", engine)
 
 
+def at(db: wellhead.Connection, table: str, time_ms: int, where: str = "true") -> list[Any]:
+    return db.execute(f"SELECT * FROM {table} {AS_OF} ? WHERE {where}", [time_ms]).fetchall()
+
+
 def test_stored_tables(node: Node) -> None:
-    define = "CREATE OR REPLACE TABLE totals WITH (history = '{}') AS "
+    define = "CREATE OR REPLACE MATERIALIZED VIEW totals WITH (history = '{}') AS "
     define += "SELECT k, {}(n) AS n FROM payments GROUP BY k"
-    with wellhead.QueryClient(node.broker) as queries:
-        queries.execute("CREATE STREAM payments (k string KEY, n int) WITH (partitions = 2)")
-        queries.execute(define.format("30 days", "sum"))
+    with wellhead.connect(node.broker) as db:
+        db.execute("CREATE STREAM payments (k text KEY, n bigint) WITH (partitions = 2)")
+        db.execute(define.format("30 days", "sum"))
         for days in (9, 7, 5):
             node.write("payments", [("ann", {"n": days}, ago(days))])
-            queries.catch_up()
+            db.execute("SELECT count(*) FROM totals")
         assert node.setting("totals", "min.compaction.lag.ms") == str(30 * DAY_MS)
-        queries.execute(define.format("60 days", "sum"))
+        db.execute(define.format("60 days", "sum"))
         assert node.setting("totals", "min.compaction.lag.ms") == str(60 * DAY_MS)
-        assert queries.get("totals", "ann", as_of=ago(10)) is None
-        assert queries.get("totals", "ann", as_of=ago(6)) == {"k": "ann", "n": 16}
-        pull = f"SELECT n FROM totals {AS_OF} ? WHERE k = 'ann'"
-        assert queries.execute(pull, params=[ago(8)]).to_pylist() == [{"n": 9}]
-        assert node.rows("standalone", pull, ago(8)) == [["9"]]
+        for days, found in [(10, []), (8, [("ann", 9)]), (6, [("ann", 16)])]:
+            assert at(db, "totals", ago(days), "k = 'ann'") == found
 
-        queries.execute(define.format("60 days", "count"))
-        assert queries.get("totals", "ann", as_of=ago(4)) == {"k": "ann", "n": 3}
-        with pytest.raises(ValueError, match="edited or rebuilt"):
-            queries.get("totals", "ann", as_of=ago(6))
+        db.execute(define.format("60 days", "count"))
+        assert at(db, "totals", ago(4), "k = 'ann'") == [("ann", 3)]
+        with pytest.raises(dbapi.ProgrammingError, match="edited or rebuilt"):
+            at(db, "totals", ago(6), "k = 'ann'")
 
         # A new type refills the topic, which writes the history again.
-        queries.execute(define.format("60 days", "sum").replace("(n)", "(n)::text"))
-        assert queries.get("totals", "ann", as_of=ago(6)) == {"k": "ann", "n": "16"}
+        db.execute(define.format("60 days", "sum").replace("(n)", "(n)::text"))
+        assert at(db, "totals", ago(6), "k = 'ann'") == [("ann", "16")]
 
 
 @pytest.mark.filterwarnings("error")
@@ -253,62 +255,57 @@ def test_an_aggregate_of_a_backlog_is_exact_or_refused(node: Node, group: str) -
         for i in range(200)
     ]
     select = f"SELECT {group} AS g, sum(n) + 1 AS n, max(n) AS top FROM {source}"
-    with wellhead.QueryClient(node.broker) as queries:
-        queries.execute(
-            f"CREATE STREAM {source} (k string KEY, shop string, n int) WITH (partitions = 3)"
-        )
+    with wellhead.connect(node.broker) as db:
+        db.execute(f"CREATE STREAM {source} (k text KEY, shop text, n int) WITH (partitions = 3)")
         node.write(source, events[:100])
-        queries.execute(f"CREATE TABLE {table} WITH (history = '30 days') AS {select} GROUP BY 1")
-        queries.catch_up()
-        queries.execute(f"PAUSE {table}")
+        db.execute(f"""
+            CREATE MATERIALIZED VIEW {table} WITH (history = '30 days') AS {select} GROUP BY 1;
+            SELECT count(*) FROM {table};
+            PAUSE {table}""")
         node.write(source, [*events[100:], ("a", {"shop": "a", "n": 0}, ago(20) + 160)])
-        queries.execute(f"RESUME {table}")
+        db.execute(f"RESUME {table}")
         for time_ms in (ago(20) + i for i in (0, 50, 159, 199)):
-            rows = queries.find(table, as_of=time_ms, timeout=120)
-            found = text_rows(row.values() for row in rows)
             exact = f"{select} WHERE _timestamp <= to_timestamp_millis({time_ms}) GROUP BY 1"
-            assert sorted(found) == sorted(node.rows("streams", exact))
-        assert queries.get(table, "b", as_of=ago(20) + 160)
-        with pytest.raises(ValueError, match=r"no version for the times.*WHERE _timestamp"):
-            queries.find(table, as_of=ago(20) + 160)
+            assert sorted(at(db, table, time_ms)) == sorted(db.execute(exact))
+        assert at(db, table, ago(20) + 160, "g = 'b'")
+        with pytest.raises(dbapi.ProgrammingError, match=r"no version for the.*WHERE _timestamp"):
+            at(db, table, ago(20) + 160)
 
 
 @pytest.mark.filterwarnings("error")
 def test_merged_versions_cause_a_warning(node: Node, caplog: pytest.LogCaptureFixture) -> None:
     warning, history = "may have missing or stale rows", "WITH (history = '30 days')"
     counts = "AS SELECT page, count(*) AS n FROM hits GROUP BY page"
-    with wellhead.QueryClient(node.broker) as queries:
-        queries.execute("CREATE STREAM hits (page string) WITH (partitions = 2)")
+    with wellhead.connect(node.broker) as db:
+        db.execute("CREATE STREAM hits (page text) WITH (partitions = 2)")
         node.write("hits", [("k", {"page": "a"}, NOW_MS - ms) for ms in (9, 7)])
-        queries.execute(f"""CREATE TABLE plain {counts};
-            CREATE TABLE filtered {history} {counts} HAVING count(*) > 1""")
-        queries.catch_up()
-        queries.execute(f"""CREATE OR REPLACE TABLE plain {history} {counts};
-            CREATE TABLE chained {history} AS SELECT page, n FROM plain""")
+        db.execute(f"""CREATE MATERIALIZED VIEW plain {counts};
+            CREATE MATERIALIZED VIEW filtered {history} {counts} HAVING count(*) > 1;
+            SELECT count(*) FROM plain, filtered;
+            CREATE OR REPLACE MATERIALIZED VIEW plain {history} {counts};
+            CREATE MATERIALIZED VIEW chained {history} AS SELECT page, n FROM plain""")
         node.write("hits", [("k", {"page": "a"}, NOW_MS - ms) for ms in (5, 3)])
-        assert queries.get("plain", "a", as_of=NOW_MS - 4) == {"page": "a", "n": 3}
+        assert at(db, "plain", NOW_MS - 4, "page = 'a'") == [("a", 3)]
         for table, ms in [("plain", 8), ("filtered", 4), ("chained", 4)]:
-            with pytest.warns(RuntimeWarning, match=warning):
-                queries.find(table, as_of=NOW_MS - ms)
+            with pytest.warns(dbapi.Warning, match=warning):
+                at(db, table, NOW_MS - ms)
     sql = f"SELECT sum(n) FROM plain {AS_OF} {NOW_MS - 8}"
-    for engine in ("package", "streams"):
-        assert warning in str(node.run(engine, sql))
-    command = node.command_line("sql", "-e", sql)
-    assert warning in subprocess.run(command, capture_output=True, text=True, timeout=120).stderr
+    for engine in ENGINES:
+        assert warning in str(node.run(engine, sql)["warnings"])
     caplog.clear()
     wellhead.table("plain", bootstrap=node.broker, as_of=NOW_MS - 8).to_arrow()
     wait_until(lambda: warning in caplog.text)
 
 
-@pytest.mark.parametrize("flags", [[], ["--server"]])
-def test_a_declaration_sets_the_lag(node: Node, topic: str, flags: list[str]) -> None:
-    create = f'CREATE OR REPLACE TABLE "{topic}" (k string KEY, n int) WITH (partitions = 1, '
-    for days in (2, 3):
-        node.command("sql", *flags, "-e", f"{create} history = '{days} days')")
-        assert node.setting(topic, "min.compaction.lag.ms") == str(days * DAY_MS)
-    node.alter(topic, "cleanup.policy", "delete")
-    node.command("sql", *flags, "-e", f"{create} history = '4 days')")
-    assert node.setting(topic, "retention.ms") == "-1"
-    node.alter(topic, "retention.ms", 7 * DAY_MS)
-    with pytest.raises(ValueError, match="retention deletes its rows"):
-        node.command("sql", *flags, "-e", f"{create} history = '9 days')")
+def test_a_declaration_sets_the_lag(node: Node, topic: str) -> None:
+    create = f'CREATE OR REPLACE TABLE "{topic}" (k text PRIMARY KEY, n int) WITH (history = '
+    with wellhead.connect(node.broker) as db:
+        for days in (2, 3):
+            db.execute(f"{create} '{days} days')")
+            assert node.setting(topic, "min.compaction.lag.ms") == str(days * DAY_MS)
+        node.alter(topic, "cleanup.policy", "delete")
+        db.execute(f"{create} '4 days')")
+        assert node.setting(topic, "retention.ms") == "-1"
+        node.alter(topic, "retention.ms", 7 * DAY_MS)
+        with pytest.raises(dbapi.ProgrammingError, match="retention deletes its rows"):
+            db.execute(f"{create} '9 days')")

@@ -13,6 +13,7 @@ import pytest
 
 import wellhead
 from wellhead import dbapi
+from wellhead._wellhead import _use_datafusion
 
 TOTALS = """
     CREATE STREAM sales (city string, amount int) WITH (partitions = 2);
@@ -21,11 +22,10 @@ LOOKUP = "SELECT total FROM totals WHERE city = ?"
 
 
 @pytest.fixture(params=["datafusion", "streams"])
-def engine(request, monkeypatch):
-    if request.param == "streams":
-        monkeypatch.setitem(sys.modules, "wellhead._executor", None)
-    else:
-        pytest.importorskip("datafusion")
+def engine(request):
+    assert _use_datafusion(request.param == "datafusion")
+    yield
+    _use_datafusion(True)
 
 
 @pytest.fixture
@@ -64,6 +64,27 @@ def test_a_lookup_sees_each_write_of_the_process(db, tmp_path):
             assert db.execute(LOOKUP, ["Oslo"]).fetchall() == [(n,)]
             assert db.execute(LOOKUP, ["Oslo"]).fetchall() == [(n,)]
     assert db.execute(LOOKUP, ["Rome"]).fetchone() is None
+
+
+def test_views_resume_with_their_directory(tmp_path):
+    with wellhead.connect(tmp_path) as db:
+        db.execute("""
+            CREATE STREAM orders (item text, price numeric(30, 2), ts timestamptz)
+              WITH (timestamp = 'ts', partitions = 2);
+            CREATE MATERIALIZED VIEW totals AS SELECT item, sum(price) FROM orders GROUP BY item;
+            CREATE MATERIALIZED VIEW hourly AS
+              SELECT item, count(*) AS n FROM orders GROUP BY item, TUMBLE('1h');
+            INSERT INTO orders VALUES ('tea', 1.25, '2026-01-01T00:10:00Z');
+            SELECT count(*) FROM totals, hourly""")
+
+    with wellhead.connect(tmp_path) as db:
+        db.execute("INSERT INTO orders VALUES ('tea', 2, '2026-01-01T01:10:00Z')")
+        total = db.execute("SELECT * FROM totals WHERE item = 'tea'")
+        assert total.fetchall() == [("tea", Decimal("3.25"))]
+        of_tea = "SELECT n FROM hourly WHERE item = 'tea'"
+        hour = datetime(2026, 1, 1, 1, tzinfo=timezone.utc)
+        assert db.execute(of_tea).fetchall() == [(1,), (1,)]
+        assert db.execute(f"{of_tea} AND window_start = ?", [hour]).fetchall() == [(1,)]
 
 
 def test_a_lookup_equals_its_scan(db, engine):
@@ -126,8 +147,6 @@ def test_values_come_back_as_they_were_given(db, engine):
     nested = "SELECT {'at': t, 'n': i} AS s, MAP['k', day] AS m, '2024-01-02'::date AS p FROM v"
     assert db.execute(nested).fetchone() == (
         {"at": moment, "n": -(2**63)}, {"k": date(1969, 12, 31)}, date(2024, 1, 2))  # fmt: skip
-    classic = db.execute("SET dialect = classic; SELECT to_date('2024-01-02')")
-    assert classic.fetchone() == (date(2024, 1, 2),)
     assert db.execute("SELECT NULL AS nothing").fetchall() == [(None,)]
 
 
@@ -197,10 +216,12 @@ def test_an_invalid_statement_names_its_position_and_changes_nothing(db):
 
 
 def test_a_warning_names_the_callers_line(db):
-    db.execute("CREATE TABLE tagged (tags text[]); SET dialect = classic")
-    for statement in ["", "CREATE MATERIALIZED VIEW v AS "]:
-        with pytest.warns(dbapi.Warning, match="second") as caught:
-            db.execute(f"{statement}SELECT tags[1] AS tag FROM tagged")
+    db.execute("CREATE TABLE tagged (tags text[])")
+    with wellhead.Producer({"bootstrap.servers": db.bootstrap_servers}) as producer:
+        producer.produce("tagged", "no JSON")
+    for run in (db.execute, db.stream):
+        with pytest.warns(dbapi.Warning, match="dropped as invalid") as caught:
+            run("SELECT tags FROM tagged").fetchall()
         assert caught[0].filename == __file__
 
     with warnings.catch_warnings():
@@ -275,8 +296,7 @@ def test_every_kind_of_address_reaches_the_same_catalog(tmp_path, monkeypatch):
         for address in ["data", broker, listen, {"bootstrap.servers": listen}]:
             with wellhead.connect(address) as db:
                 assert db.execute(LOOKUP, ["Oslo"]).fetchall() == [(1,)]
-                with wellhead.QueryClient(db) as queries:
-                    assert queries.get("totals", "Oslo")["total"] == 1
+                assert wellhead.table("totals", bootstrap=db).to_pylist()[0]["total"] == 1
         assert not broker.closed
     with pytest.raises(dbapi.OperationalError, match=listen):
         wellhead.connect(listen, timeout=0.5)
@@ -298,15 +318,6 @@ def test_the_shell_runs_the_same_statements(db, tmp_path):
     done = shell("", "-c", "PAUSE totals", "-c", "SELECT * FROM totals")
     assert (done.returncode, done.stdout) == (1, "")
     assert "RESUME totals" in done.stderr
-
-
-def test_a_script_for_the_server_can_choose_the_dialect(db):
-    def sql(script):
-        command = [sys.executable, "-m", "wellhead", "sql", "--server", "-b", db.bootstrap_servers]
-        return json.loads(subprocess.check_output([*command, "-e", script]))
-
-    assert sql("SELECT 7 / 2 AS n") == {"n": 3.5}
-    assert sql("-- first\nset dialect = 'postgres'; SELECT 7 / 2 AS n") == {"n": 3}
 
 
 def test_pandas_gets_the_values_of_json(db):

@@ -1,8 +1,8 @@
-"""What PostgreSQL cannot judge of the dialect `postgres`: topics, restarts, the other dialect."""
+"""What PostgreSQL cannot judge of a connection's changes: topics, producers and restarts."""
 
 import json
 from concurrent.futures import ThreadPoolExecutor
-from datetime import date, datetime, timedelta, timezone
+from datetime import date
 
 import pytest
 from test_streams_app import until
@@ -82,24 +82,6 @@ def test_a_view_keeps_its_zone_and_a_table_its_constraints(tmp_path):
         for statement, why in [("(1, now())", "two rows"), ("(2, NULL)", "cannot be null")]:
             with pytest.raises(dbapi.IntegrityError, match=why):
                 db.execute(f"INSERT INTO visits VALUES {statement}")
-
-
-def test_either_dialect_reads_the_others_tables(db):
-    moment = datetime(2024, 1, 2, 3, 4, 5, 678901, timezone.utc)
-    in_ms = moment - timedelta(microseconds=901)
-    db.execute("CREATE TABLE new (id int PRIMARY KEY, at timestamptz, tags text[])")
-    db.execute("INSERT INTO new VALUES (1, ?, ?)", [moment, ["a", "b"]])
-    with wellhead.QueryClient(db) as classic:
-        classic.execute("""
-            CREATE TABLE old (id int KEY, at timestamp) WITH (partitions = 1);
-            INSERT INTO old VALUES (1, '2024-01-02 03:04:05.678');
-            CREATE TABLE copied AS SELECT id, at, tags[0] AS tag, 7 / 2 AS half FROM new""")
-
-    assert db.execute("SELECT * FROM copied").fetchall() == [(1, in_ms, "a", 3.5)]
-    gap = "SELECT new.at - old.at, tags[1] FROM new JOIN old USING (id)"
-    assert db.execute(gap).fetchall() == [(moment - in_ms, "a")]
-    assert db.execute("SET dialect = classic; SELECT 7 / 2").fetchone() == (3.5,)
-    assert db.execute("SET dialect = postgres; SELECT 7 / 2").fetchone() == (3,)
 
 
 def test_drop_deletes_only_a_topic_that_the_table_has_created(db):
@@ -190,9 +172,6 @@ def test_a_uuid_is_the_same_in_any_spelling(db):
     with pytest.raises(dbapi.ProgrammingError, match="'junk' is not a valid uuid"):
         db.execute("SELECT * FROM t WHERE id = 'junk'")
 
-    classic = db.execute("SET dialect = classic; SELECT upper(id) FROM t WHERE id = ?", [lower])
-    assert classic.fetchall() == [(upper,)]
-
 
 def test_an_upsert_can_assign_the_key_to_itself(db):
     db.execute("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1)")
@@ -206,7 +185,7 @@ def test_no_insert_bypasses_a_constraint(db):
     db.execute("CREATE TABLE t (n int CHECK (n > 0)); CREATE TABLE source (n int)")
     for insert in [
         "INSERT INTO t SELECT n FROM source EMIT CHANGES",
-        "SET dialect = classic; INSERT INTO t VALUES (-1)",
+        "CREATE QUERY copy AS INSERT INTO t SELECT n FROM source",
     ]:
         with pytest.raises(dbapi.ProgrammingError, match="would bypass the defaults and"):
             db.execute(insert)
@@ -240,8 +219,6 @@ def test_a_view_keeps_a_uuid_as_its_key(db):
         CREATE MATERIALIZED VIEW v AS SELECT * FROM t WHERE n > 0""")
     db.execute("INSERT INTO t VALUES (?, 1)", [key])
     assert db.execute("SELECT * FROM v WHERE id = ?", [key.upper()]).fetchall() == [(key, 1)]
-    with wellhead.QueryClient(db.bootstrap_servers) as client:
-        assert client.get("v", key) == {"id": key, "n": 1}
 
 
 def test_a_row_is_looked_up_by_its_uuid(db):

@@ -101,25 +101,6 @@ def test_a_backfill_clears_the_losses_of_rows_that_are_corrected(db):
         assert rows(db, "SELECT * FROM v") == [("a", 2)]
 
 
-@pytest.mark.parametrize("key", ["tea", "milk"])
-def test_a_read_names_a_lookup_whose_rows_came_before_their_table_rows(db, key):
-    db.execute("""SET dialect = classic;
-        CREATE STREAM orders (item string, n int) WITH (partitions = 1);
-        CREATE TABLE items (item string KEY, aisle int) WITH (partitions = 1);
-        CREATE STREAM found AS SELECT n, aisle FROM orders JOIN items USING (item);
-        CREATE STREAM confirmed AS SELECT n, aisle
-          FROM orders JOIN items FOR SYSTEM_TIME AS OF PROCTIME() ON orders.item = items.item;
-        INSERT INTO orders VALUES ('tea', 1), ('tea', 2)""")
-    assert rows(db, "SELECT * FROM found") == rows(db, "SELECT * FROM confirmed") == []
-
-    db.execute("INSERT INTO items VALUES (?, 1)", [key])
-    with warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("always")
-        assert rows(db, "SELECT * FROM found") == rows(db, "SELECT * FROM confirmed") == []
-    named = ["query found has found no match" in str(warning.message) for warning in caught]
-    assert named == ([True] if key == "tea" else [])
-
-
 @pytest.mark.parametrize("kind", ["csv", "json", "parquet", "table"])
 def test_a_load_keeps_microseconds(db, tmp_path, kind):
     times = [MOMENT, MOMENT.replace(microsecond=0), None, MOMENT.replace(year=1960)]
@@ -136,9 +117,6 @@ def test_a_load_keeps_microseconds(db, tmp_path, kind):
     assert ("at", "timestamp with time zone") in rows(db, "DESCRIBE times")
     db.execute("INSERT INTO times VALUES (4, ?)", [MOMENT])
     assert rows(db, "SELECT n, at FROM times") == list(enumerate([*times, MOMENT]))
-
-    db.execute("SET dialect = classic")
-    assert rows(db, "SELECT at FROM times WHERE n = 0") == [(MOMENT.replace(microsecond=123000),)]
 
 
 def test_a_comment_ends_at_a_carriage_return(db):
@@ -211,11 +189,10 @@ def test_a_repeated_lookup_means_what_its_text_does(db):
         db.execute(lookup, [1, "x"])
 
 
-def test_a_classic_view_has_the_everyday_operators(db):
-    db.execute("""SET dialect = classic;
-        CREATE TABLE t (id int KEY, n int, day date, name string, tags list<string>)
-          WITH (partitions = 1);
-        INSERT INTO t VALUES (1, 2, '2024-01-01', 'Tea', ['a']), (2, 4, '2024-01-03', 'jam', ['b']),
+def test_a_view_has_the_everyday_operators(db):
+    db.execute("""
+        CREATE TABLE t (id int PRIMARY KEY, n int, day date, name text, tags text[]);
+        INSERT INTO t VALUES (1, 2, '2024-01-01', 'Tea', '{a}'), (2, 4, '2024-01-03', 'jam', '{b}'),
           (3, NULL, NULL, NULL, NULL)""")
     series = "generate_series(DATE '2024-01-01', DATE '2024-01-03', INTERVAL '1 day') g(d)"
     for number, (query, wanted) in enumerate(

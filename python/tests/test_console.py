@@ -9,6 +9,7 @@ from urllib.request import Request, urlopen
 import pytest
 
 import wellhead
+from wellhead._wellhead import _use_datafusion
 
 SCRIPT = (
     """CREATE STREAM orders (n int) WITH (partitions = 1); INSERT INTO orders VALUES (2), (3)"""
@@ -27,16 +28,17 @@ def call(url, route, **args):
 
 
 @pytest.mark.parametrize("has_datafusion", [True, False])
-def test_sql_with_and_without_datafusion(tmp_path, monkeypatch, has_datafusion):
-    if not has_datafusion:
-        monkeypatch.setitem(sys.modules, "wellhead._executor", None)
+def test_sql_with_and_without_datafusion(tmp_path, request, has_datafusion):
+    request.addfinalizer(lambda: _use_datafusion(True))
+    assert _use_datafusion(has_datafusion)
     with wellhead.Broker(tmp_path) as broker:
         url = broker.console(write=True).url
-        call(url, "sql/apply", sql=SCRIPT)
+        call(url, "sql/execute", sql=SCRIPT)
         result = call(url, "sql/run", sql="SELECT sum(n) FROM orders WHERE n > ?", params=[0])
         assert (result["rows"], result["warnings"]) == ([["5"]], [])
         # A declaration must not make a file of the same name readable.
-        sql = """CREATE STREAM "a.csv" (n int); SELECT * FROM read_csv('a.csv')"""
+        sql = """CREATE TEMPORARY STREAM "a.csv" (n int) WITH (topic = 'orders');
+            SELECT * FROM read_csv('a.csv')"""
         assert "opens no files" in call(url, "sql/run", sql=sql)["error"]
 
 
@@ -45,11 +47,11 @@ def test_a_subquery_in_a_computed_column_opens_no_file(tmp_path):
     path.write_text("word\nconfidential\n")
     with wellhead.Broker(tmp_path / "data") as broker:
         url = broker.console(write=True).url
-        call(url, "sql/apply", sql=SCRIPT)
-        sql = f"""CREATE STREAM "{path}" (word string) WITH (topic = 'words', partitions = 1);
+        call(url, "sql/execute", sql=SCRIPT)
+        sql = f"""CREATE STREAM "{path}" (word text) WITH (topic = 'words', partitions = 1);
             CREATE STREAM s (n int, w AS (SELECT max(word) FROM "{path}")) WITH (topic = 'orders');
             DROP STREAM "{path}";"""
-        assert "error" not in call(url, "sql/apply", sql=sql)
+        assert "error" not in call(url, "sql/execute", sql=sql)
         result = call(url, "sql/run", sql="SELECT w FROM s")
         assert "confidential" not in str(result)
         assert path.name in result["error"]
@@ -85,7 +87,7 @@ def test_a_program_exits_during_a_live_query(tmp_path):
     command, pipe = [sys.executable, "-uc", program], subprocess.PIPE
     with subprocess.Popen(command, cwd=tmp_path, stdin=pipe, stdout=pipe, text=True) as process:
         url = process.stdout.readline().strip()
-        call(url, "sql/apply", sql=SCRIPT)
+        call(url, "sql/execute", sql=SCRIPT)
         with post(url, "sql/run", sql="SELECT * FROM orders EMIT CHANGES") as live:
             assert json.loads(live.readline())["mode"] == "stream"
             process.communicate("\n", timeout=60)

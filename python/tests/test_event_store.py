@@ -111,8 +111,8 @@ def test_consumers_and_sql_read_the_events_of_concurrent_threads(store, broker, 
     plain = consumer()
     plain.assign([wellhead.TopicPartition(store.topic, 0, 0)])
     assert [m.value() for m in read(plain, 12)] == [b'{"n": %d}' % n for n in range(12)]
-    total = wellhead.sql(f'SELECT sum(n) AS n FROM "{store.topic}"', bootstrap=broker)
-    assert total.to_pylist() == [{"n": 66}]
+    with wellhead.connect(broker) as db:
+        assert db.execute(f'SELECT sum(n) FROM "{store.topic}"').fetchall() == [(66,)]
 
 
 def test_serialization(store, broker, topic):

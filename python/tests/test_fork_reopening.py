@@ -1,4 +1,4 @@
-"""Queues, connections and query clients that were opened before a fork work in the child."""
+"""Queues and connections that were opened before a fork work in the child."""
 
 import json
 import os
@@ -32,8 +32,8 @@ bootstrap = eval(sys.argv[1])
 queue = wellhead.JobQueue("jobs", bootstrap)
 async_queue = wellhead.AsyncJobQueue("jobs", bootstrap)
 db = wellhead.connect(bootstrap)
-queries = wellhead.QueryClient(bootstrap)
 cursor = db.cursor()
+MANY_ROWS = "SELECT a.n FROM generate_series(1, 500) a (n), generate_series(1, 500) b (n)"
 """
 BOOTSTRAPS = {
     "directory": "'embedded://./data'",
@@ -69,7 +69,6 @@ def request(n):
     start.wait()
     queue.put({"n": n})
     asyncio.run(async_queue.put({"n": n}))
-    queries.execute("SHOW QUERIES")
     return db.execute("SELECT id FROM seen WHERE id = 1").fetchall()
 
 def serve():
@@ -81,15 +80,15 @@ def serve():
     cursor.execute("INSERT INTO seen VALUES (2)")
 
 def close():
-    queue.close(), db.close(), queries.close(), asyncio.run(async_queue.close())
+    queue.close(), db.close(), asyncio.run(async_queue.close())
     try:
         queue.put("closed")
     except RuntimeError as e:
         print(e)
 
 def forget():
-    global queue, async_queue, db, queries, cursor, changes
-    queue = async_queue = db = queries = cursor = changes = None
+    global queue, async_queue, db, cursor, changes
+    queue = async_queue = db = cursor = changes = None
     gc.collect()
 
 in_child(lambda: (serve(), close()))
@@ -97,10 +96,11 @@ in_child(close)
 in_child(forget)
 jobs = []
 in_child(lambda: (queue.work(jobs.append, until_empty=True), print(len(jobs))))
-print(queue.put("parent").offset, queries.get("seen", 2), [next(changes).key for _ in "12"])
+found = db.execute("SELECT id FROM seen WHERE id = 2").fetchall()
+print(queue.put("parent").offset, found, [next(changes).key for _ in "12"])
 """
     closed = "JobQueue has been closed"
-    assert run(script) == ["2", closed, closed, "18", "18 {'id': 2} [(1,), (2,)]"]
+    assert run(script) == ["2", closed, closed, "18", "18 [(2,)] [(1,), (2,)]"]
 
 
 def run_on(python, tmp_path, bootstrap, script):
@@ -119,51 +119,58 @@ in_child(lambda: print(cursor.fetchall(), cursor.execute(hour).fetchall()))
     assert run_on(python, tmp_path, BOOTSTRAPS["directory"], script) == ["[(9,)] [(9,)]"]
 
 
-@pytest.mark.parametrize("before", ["db.execute('SELECT 1')", "wellhead.sql('SELECT 1').collect()"])
-def test_a_child_has_datafusion_unless_its_parent_has_used_it(python, tmp_path, before):
-    pytest.importorskip("datafusion")
-    script = f"""
+def test_a_child_has_datafusion_whatever_its_parent_has_run(python, tmp_path):
+    script = """
 with open("rows.csv", "w") as file:
-    file.write("n\\n5\\n")
+    file.write("n\\n5\\n5\\n")
 
 def query():
-    print(db.execute("SELECT g, count(*) FROM t GROUP BY g").fetchall())
-    try:
-        print(db.execute("SELECT n FROM 'rows.csv'").fetchall())
-    except wellhead.dbapi.ProgrammingError as e:
-        print("run no query before the fork" in str(e))
+    print(db.execute("SELECT n, count(*) FROM 'rows.csv' JOIN t ON n = id GROUP BY n").fetchall())
 
-db.execute("CREATE TABLE t (id int PRIMARY KEY, g int); INSERT INTO t VALUES (1, 7), (2, 7)")
+db.execute("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (5)")
 in_child(query)
-{before}
+query()
+in_child(lambda: (query(), in_child(query)))
+unread = db.stream(MANY_ROWS)
 in_child(query)
+query()
 """
-    printed = run_on(python, tmp_path, BOOTSTRAPS["directory"], script)
-    assert printed == ["[(7, 2)]", "[(5,)]", "[(7, 2)]", "True"]
+    assert run_on(python, tmp_path, BOOTSTRAPS["directory"], script) == ["[(5, 2)]"] * 6
 
 
 def test_the_thread_of_a_statement_has_ended_before_a_fork_can_follow(python, tmp_path):
     """OpenSSL, which pyarrow loads, takes a lock as a thread ends. A child needs it to exit."""
     script = """
-import ctypes, time
-libc, key, ended = ctypes.CDLL(None), ctypes.c_ulong(), []
+from pathlib import Path
 
-@ctypes.CFUNCTYPE(None, ctypes.c_void_p)
-def destructor(value):
-    time.sleep(0.1)
-    ended.append(value)
+def running():
+    names = []
+    for task in reversed(list(Path("/proc/self/task").iterdir())):
+        try:
+            name, _, fields = (task / "stat").read_text().partition("(")[2].rpartition(")")
+        except (FileNotFoundError, ProcessLookupError):
+            continue
+        # The kernel may still list a joined thread, with the flag PF_EXITING.
+        if name in ("wellhead-call", "wellhead-cursor") and not int(fields.split()[6]) & 4:
+            names.append(name)
+    return names
 
-def mark_the_thread(event, args):
-    if event == "import" and args[0] == "wellhead._executor":
-        assert threading.get_ident() != threading.main_thread().ident
-        libc.pthread_setspecific(key, ctypes.c_void_p(7))
-
-libc.pthread_key_create(ctypes.byref(key), destructor)
-sys.addaudithook(mark_the_thread)
-db.execute("SELECT 1")
-print(ended)
+with db.stream(MANY_ROWS):
+    print(running())
+while running():
+    os.sched_yield()
+# On one core, a thread that wakes its caller has to wait for its next turn.
+os.sched_setaffinity(0, [min(os.sched_getaffinity(0))])
+left = []
+for _ in range(20):
+    db.execute("SELECT 1")
+    left += running()
+    db.stream("SELECT 1").fetchall()
+    left += running()
+print(left)
 """
-    assert run_on(python, tmp_path, BOOTSTRAPS["directory"], script) == ["[7]"]
+    printed = run_on(python, tmp_path, BOOTSTRAPS["directory"], script)
+    assert printed == ["['wellhead-cursor']", "[]"]
 
 
 def test_a_pool_forks_while_the_parents_threads_use_the_objects(python, tmp_path):
@@ -204,7 +211,7 @@ if os.fork() == 0:
 def test_a_private_broker_is_reported(python, tmp_path):
     script = """
 def attempt():
-    for call in lambda: queue.put("job"), db.cursor, queries.catch_up:
+    for call in lambda: queue.put("job"), db.cursor:
         try:
             call()
         except RuntimeError as e:
@@ -212,7 +219,7 @@ def attempt():
 in_child(attempt)
 print(queue.put("job").offset)
 """
-    assert run_on(python, tmp_path, "wellhead.Broker('data')", script) == ["True"] * 3 + ["0"]
+    assert run_on(python, tmp_path, "wellhead.Broker('data')", script) == ["True"] * 2 + ["0"]
 
 
 def test_an_unreferenced_connection_closes_its_directory(tmp_path):

@@ -38,7 +38,7 @@ def named(tmp_path, program):
 def test_what_rust_imports_and_what_comes_later_is_found(tmp_path):
     rust = "".join(p.read_text() for p in (Path(__file__).parents[1] / "src").rglob("*.rs"))
     wanted = set(re.findall(r'\bimport(?:\("|_exception!\()([\w.]+)', rust))
-    assert {"wellhead._errors", "wellhead._executor", "decimal"} <= wanted
+    assert {"wellhead._errors", "decimal"} <= wanted
     statements = ast.parse((PACKAGE / "__init__.py").read_text()).body
     lazy = [s for s in statements if isinstance(s, ast.ImportFrom) and s.is_lazy]
     wanted |= {f"wellhead.{s.module or s.names[0].name}" for s in lazy}
@@ -77,6 +77,6 @@ def test_protobuf_brings_all_of_our_files(tmp_path):
 
 def test_a_frozen_program_is_told_what_to_import(monkeypatch):
     monkeypatch.setattr(sys, "frozen", True, raising=False)
-    monkeypatch.setitem(sys.modules, "datafusion", None)
-    with pytest.raises(ModuleNotFoundError, match="add `import datafusion` to it"):
-        from wellhead._large import datafusion  # noqa: F401 - it raises
+    monkeypatch.setitem(sys.modules, "polars", None)
+    with pytest.raises(ModuleNotFoundError, match="add `import polars` to it"):
+        from wellhead._large import polars  # noqa: F401 - it raises

@@ -25,7 +25,7 @@ def test_what_is_slow_to_load_waits_for_its_use() -> None:
     assert not loaded & {"asyncio", "dataclasses", "difflib", "inspect", "pyarrow", "ssl"}
 
 
-@pytest.mark.parametrize("name", ["AsyncProducer", "Loaded", "TopicTable", "load", "sql", "table"])
+@pytest.mark.parametrize("name", ["AsyncProducer", "Loaded", "TopicTable", "load", "table"])
 def test_a_name_that_comes_later_may_be_the_first(name: str) -> None:
     script = f"import wellhead as w; print({name!r} in dir(w), w.{name}.__name__)"
     assert said(script) == f"True {name}"

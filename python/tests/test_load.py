@@ -10,6 +10,7 @@ import sqlite3
 import warnings
 
 import pytest
+from one_off import rows as query
 
 import wellhead
 
@@ -42,7 +43,7 @@ def test_a_file_of_a_spreadsheet(broker, tmp_path):
         wellhead.load(path, bootstrap=broker, key="id", time="day")
     loaded = wellhead.load(path, bootstrap=broker, key="id", time="day", encoding="cp1252")
     assert (loaded.topic, loaded.rows, loaded.dropped) == ("sales", 2, 0)
-    assert loaded.sql == "CREATE STREAM sales (id int KEY, city string, amount float, day date) WITH (format = 'json', key_format = 'text', timestamp = 'day');"
+    assert loaded.sql == "CREATE STREAM sales (id bigint KEY, city text, amount double precision, day date) WITH (format = 'json', key_format = 'text', timestamp = 'day');"
     day = int(datetime.datetime(2024, 12, 31, tzinfo=datetime.timezone.utc).timestamp() * 1000)
     assert values(broker, "sales", 2)[0] == (b"1", ROWS[0], day)
     # What is there is not doubled.
@@ -155,10 +156,10 @@ def test_lossy_guesses_are_refused_or_else_warn(broker, tmp_path):
         wellhead.load(path, "t", broker)
     with pytest.warns(UserWarning, match="above the table"):
         wellhead.load(path, "t", broker, strict=False)
-    with pytest.raises(wellhead.KafkaException, match="above the table"):
-        wellhead.sql(f"SELECT * FROM '{path}'", bootstrap=broker)
-    with pytest.warns(UserWarning, match="above the table"):
-        wellhead.sql(f"SELECT * FROM '{path}' WITH (strict = false)", bootstrap=broker)
+    with pytest.raises(wellhead.dbapi.DatabaseError, match="above the table"):
+        query(broker, f"SELECT * FROM '{path}'")
+    with pytest.warns(wellhead.dbapi.Warning, match="above the table"):
+        query(broker, f"SELECT * FROM '{path}' WITH (strict = false)")
     options = {"comment": "#", "time": "ts", "time_unit": "s"}
     with pytest.warns(UserWarning, match="time of loading"):
         loaded = wellhead.load(path, "times", broker, strict=False, **options)
@@ -202,7 +203,7 @@ def test_a_text_files_dates_and_microseconds_reach_arrow(broker, tmp_path):
     path = tmp_path / "t.csv"
     path.write_text("day,at\n2024-01-31,2024-01-31 10:00:00.000123\n")
     at = datetime.datetime(2024, 1, 31, 10, 0, 0, 123, datetime.timezone.utc)
-    rows = wellhead.sql(f"SELECT * FROM '{path}'", bootstrap=broker).to_pylist()
+    rows = query(broker, f"SELECT * FROM '{path}'")
     assert rows == [{"day": datetime.date(2024, 1, 31), "at": at}]
 
 
@@ -224,7 +225,7 @@ def test_replace_deletes_earlier_records_only_after_a_complete_load(broker, tmp_
         wellhead.load([path, tmp_path / "cut.parquet"], "t", broker, replace=True)
 
     def rows():
-        return wellhead.sql("SELECT * FROM t", bootstrap=broker).to_pylist()
+        return query(broker, "SELECT * FROM t")
 
     assert rows() == [{"n": 1}, {"n": 2.5}]
     for _ in range(2):

@@ -7,7 +7,7 @@ import subprocess
 import sys
 
 import pytest
-from test_sql_session import rows
+from one_off import rows
 
 import wellhead
 
@@ -46,7 +46,7 @@ def test_late_words_are_loaded_and_reported(broker, topic, path):
 def test_a_late_fraction_decides_the_type(broker, topic):
     source = io.BytesIO(csv(n=0.5))
     loaded = wellhead.load(source, topic, broker.bootstrap_servers, file_format="csv")
-    assert "n float" in loaded.sql and loaded.notices == []
+    assert "n double precision" in loaded.sql and loaded.notices == []
     assert rows(broker, f'SELECT n FROM "{topic}" WHERE id = 1950') == [{"n": 0.5}]
 
 
@@ -106,5 +106,5 @@ def test_only_a_load_of_files_is_said_to_resume(broker, topic, tmp_path):
 
 
 def test_a_query_refuses_a_pipe(broker):
-    code, output = command(broker, b"a,b\n1,2\n", "sql", "-e", "SELECT * FROM '/dev/stdin'")
+    code, output = command(broker, b"a,b\n1,2\n", "shell", "-c", "SELECT * FROM '/dev/stdin'")
     assert code == 1 and "not a regular file" in output, output

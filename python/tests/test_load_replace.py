@@ -6,6 +6,7 @@ import time
 
 import pyarrow as pa
 import pytest
+from one_off import rows as query
 
 import wellhead
 from wellhead.admin import AdminClient, NewTopic
@@ -13,7 +14,7 @@ from wellhead.notebook._live import opened
 
 
 def rows(broker, name):
-    found = wellhead.sql(f'SELECT * FROM "{name}"', bootstrap=broker).to_pylist()
+    found = query(broker, f'SELECT * FROM "{name}"')
     return sorted(tuple(row.values()) for row in found)
 
 
@@ -103,13 +104,13 @@ def test_stored_queries_follow_a_replacement(tmp_path):
         source = [{"k": k, "n": n} for k, n in values.items()]
         return wellhead.load(source, "sales", broker, replace=True).notices
 
-    with wellhead.Broker(tmp_path) as broker, wellhead.QueryClient(broker) as queries:
+    with wellhead.Broker(tmp_path) as broker, wellhead.connect(broker) as db:
         replace(a=1, b=2)
-        queries.execute("""
-            CREATE TABLE totals AS SELECT k, sum(n) AS n FROM sales GROUP BY k;
-            CREATE STREAM large AS SELECT k FROM sales WHERE n > 1;
-            CREATE TABLE counts AS SELECT k, count(*) AS n FROM large GROUP BY k""")
-        queries.catch_up()
+        db.execute("""
+            CREATE MATERIALIZED VIEW totals AS SELECT k, sum(n) AS n FROM sales GROUP BY k;
+            CREATE MATERIALIZED VIEW large AS SELECT k FROM sales WHERE n > 1;
+            CREATE MATERIALIZED VIEW counts AS SELECT k, count(*) AS n FROM large GROUP BY k;
+            SELECT count(*) FROM totals, counts""")
         assert "totals" in replace(c=1.5)[0]
     with wellhead.Broker(tmp_path) as broker:
         assert rows(broker, "totals") == [("c", 1.5)]
@@ -124,13 +125,13 @@ def test_stored_queries_follow_a_replacement(tmp_path):
 
 def test_repeated_replacements_leave_no_topics_behind(tmp_path):
     def topic_count():
-        queries.catch_up()
+        db.execute("SELECT count(*) FROM totals")
         with AdminClient({"bootstrap.servers": broker.bootstrap_servers}) as admin:
             return len(admin.list_topics(timeout=30).topics)
 
-    with wellhead.Broker(tmp_path) as broker, wellhead.QueryClient(broker) as queries:
+    with wellhead.Broker(tmp_path) as broker, wellhead.connect(broker) as db:
         wellhead.load([{"k": "a", "n": 1}], "sales", broker)
-        queries.execute("CREATE TABLE totals AS SELECT k, sum(n) AS n FROM sales GROUP BY k")
+        db.execute("CREATE MATERIALIZED VIEW totals AS SELECT k, sum(n) FROM sales GROUP BY k")
         before = topic_count()
         for n in (2, 3):
             wellhead.load([{"k": "a", "n": n}], "sales", broker, replace=True)
@@ -149,9 +150,9 @@ def test_a_compacted_topic_is_not_replaced(broker, topic):
 
 
 def test_results_of_queries_are_not_replaced(tmp_path):
-    with wellhead.Broker(tmp_path) as broker, wellhead.QueryClient(broker) as queries:
+    with wellhead.Broker(tmp_path) as broker, wellhead.connect(broker) as db:
         wellhead.load([{"n": 1}], "sales", broker)
-        queries.execute("CREATE STREAM large AS SELECT n FROM sales WHERE n > 0")
+        db.execute("CREATE MATERIALIZED VIEW large AS SELECT n FROM sales WHERE n > 0")
         with pytest.raises(ValueError, match="results of the stored query large"):
             wellhead.load([{"n": 2}], "large", broker, replace=True)
         assert rows(broker, "large") == [(1,)]
@@ -160,7 +161,7 @@ def test_results_of_queries_are_not_replaced(tmp_path):
 @pytest.mark.parametrize("is_recreated", [False, True])
 def test_a_live_query_warns_of_a_replacement(broker, topic, is_recreated):
     wellhead.load([{"n": 1}], topic, broker)
-    view = opened(f'SELECT sum(n) FROM "{topic}" EMIT CHANGES', broker, {})
+    view = opened(f'SELECT sum(n) FROM "{topic}" EMIT CHANGES', broker, None)
     deadline = time.monotonic() + 60
     try:
         while not view.look(0.1):

@@ -1,4 +1,4 @@
-"""`wellhead sql` at a terminal: whoever ends it from outside does not wait for the next key."""
+"""`wellhead shell` at a terminal: whoever ends it from outside does not wait for the next key."""
 
 import os
 import pty
@@ -9,9 +9,7 @@ import termios
 
 import pytest
 
-PROGRAM = (
-    "import sys; from wellhead._cli import main; sys.argv[1:] = ['sql', '--data', {!r}]; main()"
-)
+PROGRAM = "import sys; from wellhead._cli import main; sys.argv[1:] = ['shell', {!r}]; main()"
 
 
 def read_until(terminal: int, word: bytes) -> bytes:
@@ -28,13 +26,13 @@ def test_a_prompt_that_waits_ends_at_once(tmp_path, number):
     program = PROGRAM.format(str(tmp_path / "data"))
     with subprocess.Popen(
         [sys.executable, "-c", program], stdin=its, stdout=its, stderr=its
-    ) as sql:
+    ) as shell:
         read_until(ours, b"wellhead> ")
         os.write(ours, b"SELECT 1 AS")
         read_until(ours, b"SELECT 1 AS")
-        sql.send_signal(number)
+        shell.send_signal(number)
         # Nobody types: it ends by itself, or this test does by its timeout.
-        assert sql.wait(60) == 0
+        assert shell.wait(60) == 0
     assert termios.tcgetattr(its) == before, "the terminal is as it was"
     os.close(its)
     os.close(ours)

@@ -1,24 +1,25 @@
-"""A read leaves a query's result as it is, and warns if that result is out of date."""
+"""A read leaves a query's result as it is, and fails or warns if that result is out of date."""
 
 import json
-import os
 import signal
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
 from test_streams_app import until
 
 import wellhead
+from wellhead import dbapi
 from wellhead.streams import App
 
-BINARY = os.environ.get("WELLHEAD_BIN", "")
 BANK = """
-CREATE STREAM deposits (account string, cents int) WITH (partitions = 1);
-CREATE STREAM valid AS SELECT * FROM deposits WHERE cents > 0;
-CREATE TABLE balances WITH (history = '1 day') AS
+CREATE STREAM deposits (account text, cents bigint) WITH (partitions = 1);
+CREATE MATERIALIZED VIEW valid AS SELECT * FROM deposits WHERE cents > 0;
+CREATE MATERIALIZED VIEW balances WITH (history = '1 day') AS
   SELECT account, sum(cents) AS cents FROM valid GROUP BY account;
 """
+BALANCE = "SELECT cents FROM balances WHERE account = 'ann'"
 DEPOSIT = "INSERT INTO deposits VALUES ('ann', 10)"
 COUNTS = "SELECT page, count(*) AS n FROM {} GROUP BY page, TUMBLE('10 seconds')"
 
@@ -30,14 +31,14 @@ def node(tmp_path):
 
 
 @pytest.fixture
-def queries(node):
-    with wellhead.QueryClient(node) as client:
-        yield client
+def db(node):
+    with wellhead.connect(node) as connection:
+        yield connection
 
 
 def views(options=", idle_after = '1 hour'"):
     """By default the partitions stay live, however slow the test is."""
-    return f"""CREATE STREAM views (page string, at timestamp)
+    return f"""CREATE STREAM views (page text, at timestamptz)
         WITH (timestamp = 'at', grace = '1 second', partitions = 2{options});"""
 
 
@@ -51,24 +52,27 @@ def view(node, *seconds):
 
 
 @pytest.mark.parametrize("source, emit", [("views", ""), ("copy", ""), ("views", "EMIT FINAL")])
-def test_waiting_keeps_the_rows_of_a_trailing_partition(node, queries, source, emit):
-    queries.execute(f"""{views()} CREATE STREAM copy AS SELECT * FROM views;
-        CREATE TABLE counts AS {COUNTS.format(source)} {emit}""")
-    queries.catch_up()
+def test_waiting_keeps_the_rows_of_a_trailing_partition(node, db, source, emit):
+    def counts():
+        return [n for (n,) in db.execute("SELECT n FROM counts ORDER BY window_start")]
+
+    db.execute(f"""{views()} CREATE MATERIALIZED VIEW copy AS SELECT * FROM views;
+        CREATE MATERIALIZED VIEW counts AS {COUNTS.format(source)} {emit}""")
+    counts()
     view(node, 1, 61)
 
-    queries.catch_up()
+    counts()
     wellhead.table("counts", bootstrap=node).to_arrow()
-    queries.find("counts", "/")
+    db.execute("SELECT * FROM counts WHERE page = '/'")
 
     view(node, 2, 62)
     view(node, 100, 100)
-    until(lambda: len(queries.find("counts", "/")) == (2 if emit else 3))
-    assert [row["n"] for row in queries.find("counts", "/")][:2] == [2, 2]
+    until(lambda: len(counts()) == (2 if emit else 3))
+    assert counts()[:2] == [2, 2]
 
 
-def test_catch_up_of_a_program_keeps_those_rows_too(node, queries):
-    queries.execute(views())
+def test_catch_up_of_a_program_keeps_those_rows_too(node, db):
+    db.execute(views())
     app = App("counts", node.bootstrap_servers)
     counts = app.sql(f"{views()} CREATE TABLE counts AS {COUNTS.format('views')}")
     with app:
@@ -79,85 +83,70 @@ def test_catch_up_of_a_program_keeps_those_rows_too(node, queries):
         assert [row["n"] for row in app.table_view(counts).to_pylist()] == [2, 2]
 
 
-def test_a_read_waits_for_the_final_windows_of_silent_input(node, queries):
-    queries.execute(f"{views('')} CREATE TABLE counts AS {COUNTS.format('views')} EMIT FINAL")
-    queries.catch_up()
+def test_a_read_waits_for_the_final_windows_of_silent_input(node, db):
+    db.execute(f"""{views("")}
+        CREATE MATERIALIZED VIEW counts AS {COUNTS.format("views")} EMIT FINAL;
+        SELECT count(*) FROM counts""")
     view(node, 1, 61)
     assert [row["n"] for row in wellhead.table("counts", bootstrap=node).to_pylist()] == [1]
 
 
 @pytest.mark.filterwarnings("error")
 @pytest.mark.parametrize("paused", ["valid", "balances"])
-def test_every_read_of_a_stopped_table_warns(node, queries, caplog, paused):
-    queries.execute(BANK + DEPOSIT)
+def test_every_read_of_a_stopped_table_fails_or_warns(node, db, caplog, paused):
+    db.execute(BANK + DEPOSIT)
     earlier = wellhead.table("balances", bootstrap=node)
     assert len(earlier.to_pylist()) == 1 and "out of date" not in caplog.text
-    queries.execute(f"PAUSE {paused}; {DEPOSIT}")
-    warning = f"out of date: the query {paused} is paused; RESUME {paused}"
+    db.execute(f"PAUSE {paused}; {DEPOSIT}")
+    reason = f"the query {paused} is paused; RESUME {paused}"
 
-    for read in [
-        queries.catch_up,
-        lambda: queries.get("balances", "ann"),
-        lambda: queries.execute("SELECT * FROM balances"),
-        lambda: queries.get("balances", "ann", as_of="2100-01-01"),
+    for query in [
+        BALANCE,
+        "SELECT * FROM balances FOR SYSTEM_TIME AS OF '2100-01-01' WHERE account = 'ann'",
     ]:
-        with pytest.warns(RuntimeWarning, match=warning):
-            read()
-    for read in [
-        earlier.to_arrow,
-        wellhead.table("balances", bootstrap=node).to_arrow,
-        wellhead.table("balances", {"cents": "int"}, bootstrap=node).to_arrow,
-        lambda: wellhead.sql("SELECT sum(cents) FROM balances", bootstrap=node),
-        lambda: wellhead.sql("SELECT sum(cents) FROM t", t=earlier),
+        with pytest.raises(dbapi.OperationalError, match=reason):
+            db.execute(query)
+    with pytest.warns(dbapi.Warning, match=f"out of date: {reason}") as caught:
+        db.execute("CREATE TEMP STREAM b (cents bigint) WITH (topic = 'balances'); SELECT * FROM b")
+    assert len(caught) == 1
+    for table in [
+        earlier,
+        wellhead.table("balances", bootstrap=node),
+        wellhead.table("balances", {"cents": "int"}, bootstrap=node),
     ]:
         caplog.clear()
-        read()
-        assert caplog.text.count(warning) == 1
+        table.to_arrow()
+        assert caplog.text.count(f"out of date: {reason}") == 1
 
-    queries.execute(f"RESUME {paused}")
-    queries.catch_up()
-    assert queries.get("balances", "ann")["cents"] == 20
+    assert db.execute(f"RESUME {paused}; {BALANCE}").fetchall() == [(20,)]
 
 
-@pytest.mark.skipif(not BINARY, reason="WELLHEAD_BIN names the command")
-def test_the_command_warns_once(node, queries):
-    queries.execute(BANK + "PAUSE balances")
-    for arguments in [
-        ["--server", "-e", "SELECT * FROM balances"],
-        ["-e", "SELECT count(*) FROM balances"],
-        ["-e", "CREATE STREAM b (cents int) WITH (topic = 'balances'); SELECT * FROM b"],
-    ]:
-        command = [BINARY, "sql", "-b", node.bootstrap_servers, *arguments]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=True)
-        assert done.stderr.count("the query balances is paused") == 1
-
-
-def test_a_lookup_warns_of_a_query_that_is_behind(node, queries):
-    queries.execute(BANK + "PAUSE valid")
+def test_a_lookup_waits_for_a_query_behind_an_open_transaction(node, db):
+    db.execute(BANK + "PAUSE valid")
     config = {"bootstrap.servers": node.bootstrap_servers, "transactional.id": "open"}
-    with wellhead.Producer(config) as producer:
+    with ThreadPoolExecutor() as pool, wellhead.Producer(config) as producer:
         producer.init_transactions()
         producer.begin_transaction()
         producer.produce("deposits", "{}")
         producer.flush()
-        queries.execute(f"{DEPOSIT}; RESUME valid")
-        for _ in range(2):
-            with pytest.warns(RuntimeWarning, match="the query valid is behind its input"):
-                assert queries.get("balances", "ann") is None
+        db.execute(f"{DEPOSIT}; RESUME valid")
+        lookup = pool.submit(db.execute, BALANCE)
+        assert not wait([lookup], timeout=0.5).done
         producer.abort_transaction()
+        assert lookup.result().fetchall() == [(10,)]
 
 
 @pytest.mark.filterwarnings("error")
 def test_the_first_lookup_of_a_script_has_the_earlier_input(tmp_path):
-    with wellhead.QueryClient(f"embedded://{tmp_path}") as queries:
-        queries.execute(BANK)
+    with wellhead.connect(tmp_path) as db:
+        db.execute(BANK)
     for total in (10, 20):
         with wellhead.Broker(tmp_path, wellhead_queries_enable=False) as broker:
-            with wellhead.QueryClient(broker) as queries:
-                queries.execute(DEPOSIT)
+            with wellhead.connect(broker) as db:
+                db.execute(DEPOSIT)
         with wellhead.Broker(tmp_path, wellhead_queries_enable=True) as broker:
-            with wellhead.QueryClient(broker) as queries:
-                assert queries.get("balances", "ann", timeout=180)["cents"] == total
+            with wellhead.connect(broker, timeout=180) as db:
+                assert db.execute(BALANCE).fetchall() == [(total,)]
 
 
 END_DURING_START = """
@@ -168,7 +157,7 @@ def markers():
     files = [path.stat() for path in directory.glob("stored-queries/*/starting")]
     return {file.st_mtime_ns for file in files if file.st_size}
 before = markers()
-queries = wellhead.QueryClient(f"embedded://{directory}")
+db = wellhead.connect(directory)
 while not markers() - before:
     time.sleep(0.005)
 os.kill(os.getpid(), signal) if signal else os._exit(0)
@@ -178,39 +167,16 @@ time.sleep(60)
 
 @pytest.mark.parametrize("end", ["exit", "SIGTERM", "SIGABRT", "SIGSEGV"])
 def test_only_crashes_park_a_query(tmp_path, end):
-    with wellhead.QueryClient(f"embedded://{tmp_path}") as queries:
-        queries.execute(f"{views()} CREATE TABLE counts AS {COUNTS.format('views')}")
+    with wellhead.connect(tmp_path) as db:
+        db.execute(f"{views()} CREATE MATERIALIZED VIEW counts AS {COUNTS.format('views')}")
     number = int(getattr(signal, end, 0))
     for _ in range(3):
         command = [sys.executable, "-c", END_DURING_START, tmp_path, str(number)]
         assert subprocess.run(command, timeout=120).returncode == -number
 
     expected = "parked" if end in ("SIGABRT", "SIGSEGV") else "running"
-    with wellhead.QueryClient(f"embedded://{tmp_path}") as queries:
-        until(lambda: queries.execute("SHOW QUERIES").to_pylist()[0]["state"] == expected)
+    with wellhead.connect(tmp_path) as db:
+        until(lambda: db.execute("SHOW QUERIES").to_pylist()[0]["state"] == expected)
         if expected == "parked":
-            with pytest.warns(RuntimeWarning, match="the query counts is parked"):
-                queries.find("counts")
-
-
-def test_a_read_warns_once_an_ended_local_query_has_input_left(node, caplog):
-    def run(script):
-        command = [BINARY, "-b", node.listen, "sql", "-e", script]
-        done = subprocess.run(command, input="", capture_output=True, text=True, timeout=120)
-        assert done.returncode == 0, done.stderr
-        return done.stderr
-
-    read = "SELECT * FROM balances"
-    assert "out of date" not in run(f"{BANK} {DEPOSIT}; {read}") + run(read)
-    run(BANK.split(";")[0] + ";" + DEPOSIT)
-    warning = "ended with its `wellhead sql`, and deposits has newer records"
-    assert run(read).count(warning) == 1
-    assert "out of date" not in run("SELECT * FROM deposits")
-
-    # The offsets expire after a week.
-    with wellhead.AdminClient({"bootstrap.servers": node.listen}) as admin:
-        groups = [group.group_id for group in admin.list_consumer_groups().result(60).valid]
-        for deletion in admin.delete_consumer_groups(groups).values():
-            deletion.result(60)
-    wellhead.table("balances", bootstrap=node).to_arrow()
-    assert caplog.text.count(warning) == 1
+            with pytest.raises(dbapi.OperationalError, match="the query counts is parked"):
+                db.execute("SELECT * FROM counts")

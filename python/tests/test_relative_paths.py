@@ -30,7 +30,6 @@ from wellhead.schema_registry import SchemaRegistryClient
 from wellhead.streams import App
 
 pyarrow = pytest.importorskip("pyarrow")
-pytest.importorskip("datafusion")
 
 Leave = Callable[[], None]
 ROWS = [{"n": 1}, {"n": 2}]
@@ -252,18 +251,18 @@ def test_the_truststore_in_a_jaas_line(keys: None, leave: Leave) -> None:
 
 
 @pytest.mark.parametrize("name", ["numbers.csv", "./n*.csv"])
-def test_a_lazy_result_reads_its_files(leave: Leave, name: str) -> None:
+def test_a_streamed_query_reads_its_files(home: Path, leave: Leave, name: str) -> None:
     Path("numbers.csv").write_text("n\n1\n2\n")
-    result = wellhead.sql(f"SELECT * FROM '{name}'", bootstrap=NOWHERE)
-    leave()
-    assert result.to_pylist() == ROWS
+    with wellhead.connect(home / "data") as db:
+        cursor = db.stream(f"SELECT * FROM '{name}'")
+        leave()
+        assert cursor.to_pylist() == ROWS
 
 
 @pytest.mark.parametrize("target, written", [("out.csv", "out.csv"), ("out/", "out/*.csv")])
-def test_a_lazy_copy(home: Path, leave: Leave, target: str, written: str) -> None:
-    result = wellhead.sql(f"COPY (SELECT 1 AS n) TO '{target}' (FORMAT csv)", bootstrap=NOWHERE)
-    leave()
-    result.collect()
+def test_copy_writes_below_the_working_directory(home: Path, target: str, written: str) -> None:
+    with wellhead.connect(home / "data") as db:
+        db.execute(f"COPY (SELECT 1 AS n) TO '{target}' (FORMAT csv, HEADER true)")
     assert [path.read_text() for path in home.glob(written)] == ["n\n1\n"]
 
 

@@ -169,10 +169,10 @@ def test_everything_carries_on_through_a_takeover(data, spawn, how):
         worker.start()
         stack.callback(worker.join)
         stack.callback(stop.set)
-        queries = stack.enter_context(wellhead.QueryClient(address))
-        queries.execute(
-            "CREATE STREAM sales (item string) WITH (partitions = 1);"
-            "CREATE TABLE totals AS SELECT item, count(*) AS n FROM sales GROUP BY item"
+        db = stack.enter_context(wellhead.connect(address))
+        db.execute(
+            "CREATE STREAM sales (item text) WITH (partitions = 1);"
+            "CREATE MATERIALIZED VIEW totals AS SELECT item, count(*) AS n FROM sales GROUP BY item"
         )
         app = App("app", address, processing_guarantee="exactly_once_v2")
         totals = app.stream("sales", schema={"item": "string"}).group_by("item").agg(n=count())
@@ -185,10 +185,10 @@ def test_everything_carries_on_through_a_takeover(data, spawn, how):
             queue.put(str(n))
             heard(lambda: jobs, lambda done: str(n).encode() in done)
             heard(lambda: broker.owner_pid, lambda pid: pid == owner_pid)
-            queries.execute("INSERT INTO sales VALUES ('tea')")
-            queries.catch_up()
+            db.execute("INSERT INTO sales VALUES ('tea')")
             app.catch_up()
-            assert queries.get("totals", "tea")["n"] == totals.get("tea")["n"] == n
+            assert db.execute("SELECT n FROM totals WHERE item = 'tea'").fetchall() == [(n,)]
+            assert totals.get("tea")["n"] == n
             assert call(console, "sql/run", sql="SELECT count(*) FROM sales")["rows"] == [[str(n)]]
 
         step(1, owner.pid)
@@ -298,7 +298,7 @@ def test_the_command_attaches(data):
     assert (data / ".kafka_cleanshutdown").exists()
     with Broker(data):
         run("-b", f"embedded://{data}", "produce", "t", input='{"n": 4}\n')
-        assert json.loads(run("sql", "--data", data, "-e", "SELECT sum(n) AS n FROM t")) == {"n": 7}
+        assert json.loads(run("shell", data, "-c", "SELECT sum(n) AS n FROM t")) == {"n": 7}
 
 
 FORK = """

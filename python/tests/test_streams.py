@@ -494,7 +494,7 @@ def test_map_batches_with_arrow():
     app, t = trades()
 
     def table(frame):
-        out = frame.to_pyarrow()
+        out = frame.to_arrow()
         assert [str(f.type) for f in out.schema] == ["string", "double", "int64", "timestamp[ms, tz=UTC]"]
         return out.append_column("upper", pa.compute.utf8_upper(out["symbol"]).cast(pa.large_string()))
 

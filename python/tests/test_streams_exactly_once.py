@@ -138,14 +138,3 @@ def test_a_record_that_is_too_large_is_a_dead_letter_until_its_replay(pipeline: 
     with pipeline.app({**MANUAL, "dead.letter.replay": "1"}) as app:
         app.catch_up(TIMEOUT_S)
     assert len(pipeline.read("copy", at_least=2)) == 2
-
-
-def test_the_sql_command_chains_transactional_queries(pipeline: Pipeline) -> None:
-    script = pipeline.sql().replace("FROM words GROUP", "FROM copied GROUP")
-    command = [sys.executable, "-c", "from wellhead._cli import main; main()", "sql"]
-    command += ["-b", pipeline.address, "--processing-guarantee", "exactly_once_v2", "-e", script]
-    subprocess.run(command, check=True, timeout=TIMEOUT_S)
-    assert pipeline.read("counts") == [{"word": "a", "n": 1}]
-    with wellhead.Consumer({"bootstrap.servers": pipeline.address, "group.id": "ends"}) as consumer:
-        sink = wellhead.TopicPartition(f"{pipeline.topic}-counts", 0)
-        assert consumer.get_watermark_offsets(sink, TIMEOUT_S) == (0, 2), "a row and its marker"

@@ -18,7 +18,7 @@ SCHEMA = {"o": {"at": datetime, "items": Type.list_of({"n": int})}, "m": Type.ma
 ROW = {"o": {"at": 1000, "items": [{"n": 2}]}, "m": {"a": 1}}
 
 
-@pytest.mark.parametrize("convert", ["to_dict", "to_pyarrow", "to_polars"])
+@pytest.mark.parametrize("convert", ["to_dict", "to_arrow", "to_polars"])
 def test_nested_columns_pass_through_a_function(convert: str) -> None:
     def same(rows: Frame) -> object:
         assert rows.to_pylist()[0]["o"]["at"] == datetime.fromtimestamp(1, timezone.utc)
@@ -68,13 +68,13 @@ def test_timestamps_in_seconds() -> None:
     ],
 )
 def test_queries_order_members_by_value(
-    tmp_path: Path, options: str, query: str, want: "list[int]"
+    broker: Any, tmp_path: Path, options: str, query: str, want: "list[int]"
 ) -> None:
     path = tmp_path / "t.jsonl"
     path.write_text("".join(f'{{"o":{{"p":{p}}}}}\n' for p in (10, 9, 100)))
-    answer = wellhead.sql("SELECT " + query.replace("@", f"'{path}' {options}"))
-    (column,) = answer.to_pydict().values()
-    assert [float(x) for x in column] == want
+    with wellhead.connect(broker) as db:
+        rows = db.execute("SELECT " + query.replace("@", f"'{path}' {options}"))
+    assert [float(x) for (x,) in rows] == want
 
 
 @pytest.mark.parametrize("key_type", [int, str])

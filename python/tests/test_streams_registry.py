@@ -68,9 +68,8 @@ def test_a_table_of_records_with_schemas(broker: wellhead.Broker, orders: List[i
 
 
 def test_sql_finds_the_schemas(broker: wellhead.Broker, orders: List[int]) -> None:
-    pytest.importorskip("datafusion")
-    found = wellhead.sql("SELECT id, item, price FROM orders ORDER BY id", bootstrap=broker)
-    assert found.to_pylist() == ROWS
+    with wellhead.connect(broker) as db:
+        assert db.execute("SELECT id, item, price FROM orders ORDER BY id").to_pylist() == ROWS
 
 
 def test_a_subject_of_another_name(broker: wellhead.Broker) -> None:

@@ -77,9 +77,9 @@ def test_names():
         ("SELECT user FROM clickz", r"did you mean clicks\? \(line 1, column 18\)"),
         ("SELECT n,\n usr FROM clicks", r'did you mean "user"\? \(line 2, column 2\)'),
         ("CREATE STREAM s WITH (format = 'avr')", "did you mean 'avro'"),
-        ("SELECT n FROM clicks LIMIT 3", "LIMIT is only supported at the prompt"),
-        ("SHOW TOPICS", "wellhead sql"),
-        ("INSERT INTO clicks VALUES ('a', 1, 2)", "wellhead sql"),
+        ("SELECT n FROM clicks LIMIT 3", "LIMIT is only supported on a connection"),
+        ("SHOW TOPICS", "only supported on a connection"),
+        ("INSERT INTO clicks VALUES ('a', 1, 2)", "only supported on a connection"),
     ],
 )
 def test_mistakes_tell_their_place_and_change_nothing(text, says):

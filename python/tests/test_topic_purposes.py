@@ -13,7 +13,7 @@ from test_directory_settings import disguise_as_release_0_4
 from test_queue import configure, create_topic, log_start, result, secured  # noqa: F401
 
 import wellhead
-from wellhead import ANY, NEW, EventStore, JobQueue, KafkaException, QueryClient
+from wellhead import ANY, NEW, EventStore, JobQueue, KafkaException
 from wellhead.admin import AdminClient, ConfigResource
 from wellhead.streams import App
 
@@ -22,12 +22,12 @@ pytestmark = pytest.mark.skipif(
 )
 OLD_MS = 1_700_000_000_000
 STORE = {"wellhead.key.index": "true", "wellhead.key.partitioner": "consistent"}
-TABLE = "CREATE TABLE t (k string KEY, n int)"
-COPY = """CREATE STREAM a (n int, at timestamp) WITH (timestamp = 'at', partitions = 1);
-          CREATE STREAM t (n int, at timestamp) WITH (timestamp = 'at');
-          INSERT INTO a VALUES (1, TIMESTAMP '2024-03-01 00:00:00');
-          INSERT INTO t SELECT n, at FROM a"""
-VALUES = COPY.rsplit(";", 1)[0].replace("INTO a", "INTO t")
+TABLE = "CREATE TABLE t (k text PRIMARY KEY, n int)"
+TIMED = "(n int, at timestamptz) WITH (timestamp = 'at', partitions = 1)"
+ROW = "VALUES (1, '2024-03-01 00:00:00')"
+VALUES = f"CREATE STREAM t {TIMED}; INSERT INTO t {ROW}"
+COPY = f"""CREATE STREAM a {TIMED}; CREATE STREAM t {TIMED}; INSERT INTO a {ROW};
+           CREATE QUERY copy AS INSERT INTO t SELECT n, at FROM a; SELECT count(*) FROM t"""
 
 
 class Node:
@@ -85,15 +85,13 @@ def node(tmp_path):
 
 def read_as_table(node):
     app = App("reader", node.address)
-    app.sql(f"{TABLE}; SELECT n, count(*) AS c FROM t GROUP BY n")
+    app.sql("CREATE TABLE t (k string KEY, n int); SELECT n, count(*) AS c FROM t GROUP BY n")
     with app:
         app.catch_up(60)
 
 
 USES = {
-    "stored table": ("table", lambda node: node.run("sql", "--server", "-e", TABLE)),
-    "local table": ("table", lambda node: node.run("sql", "-e", TABLE)),
-    "session": ("table", lambda n: wellhead.sql(f"{TABLE}; SELECT 1", bootstrap=n.address)),
+    "stored table": ("table", lambda node: node.run("shell", "-c", TABLE)),
     "application": ("table", read_as_table),
     "store": ("events", lambda node: EventStore("t", node.address).close()),
     "load": ("history", lambda n: wellhead.load([{"at": OLD_MS}], "t", n.address, time="at")),
@@ -131,11 +129,15 @@ def test_an_explicit_retention_is_obeyed_and_reported(node, caplog, use):
     heard(lambda: log_start(node.admin, "t"), bool)
 
 
-def test_reads_and_dry_runs_give_no_purpose(node):
+def test_reads_dry_runs_and_temporary_tables_give_no_purpose(node):
     create_topic(node.admin, "t")
     node.write_old("t")
-    node.run("sql", "--server", "-e", f"EXPLAIN {TABLE}; SELECT _offset FROM t")
+    node.run("shell", "-c", f"EXPLAIN {TABLE}; SELECT _offset FROM t")
+    temporary = TABLE.replace("TABLE", "TEMPORARY TABLE")
+    output = node.run("shell", "-c", f"{temporary}; SELECT * FROM t")
+    assert "t has retention.ms=604800000" in output
     assert node.describe("t")["purposes"] == []
+    assert node.setting("t", "retention.ms") == "604800000"
 
 
 @pytest.mark.parametrize(
@@ -240,8 +242,7 @@ def test_dead_letters_stay_unless_their_topic_has_a_retention(tmp_path):
 
 def test_a_stored_table_protects_its_recreated_topic(node):
     create_topic(node.admin, "t")
-    with QueryClient(node.address) as queries:
-        queries.execute(TABLE)
+    node.run("shell", "-c", TABLE)
     result(node.admin.delete_topics(["t"]))
     create_topic(node.admin, "t")
     heard(lambda: node.setting("t", "retention.ms"), "-1".__eq__)
@@ -306,7 +307,7 @@ def test_only_a_checkpoint_from_before_the_upgrade_shows_a_load(tmp_path):
 
 
 def test_a_topic_with_one_partition_can_become_a_store(node, caplog):
-    node.run("sql", "-e", "CREATE STREAM t (k string KEY, n int) WITH (partitions = 1)")
+    node.run("shell", "-c", "CREATE STREAM t (k text KEY, n int) WITH (partitions = 1)")
     node.write_old("t")
     with EventStore("t", node.address, topic_config=STORE) as store:
         store.append("ann", [{"n": 1}], expected=ANY)
@@ -346,36 +347,37 @@ def test_a_topic_with_records_in_several_partitions_stays_as_it_is(node):
         configure(node.admin, "topic", "t", STORE)
 
 
-@pytest.mark.parametrize("script", [[COPY], [VALUES], [VALUES, "--server"]])
+@pytest.mark.parametrize("script", [COPY, VALUES], ids=["query", "values"])
 def test_the_retention_of_output_counts_from_its_arrival(tmp_path, script):
     # A stored stream lifts the built-in seven days.
-    week = {"log.retention.hours": 168} if "--server" in script else {}
+    week = {"log.retention.hours": 168}
     with start(tmp_path, week) as node:
         create_topic(node.admin, "t")
-        node.run("sql", "-e", *script)
+        node.run("shell", "-c", script)
         node.assert_keeps("t")
     with start(tmp_path, week) as node:
         node.assert_keeps("t")
 
-    [segment] = tmp_path.glob("t-0/*.log")
-    os.utime(segment, (time.time() - 8 * 86400,) * 2)
+    for segment in tmp_path.glob("t-0/*.log"):
+        os.utime(segment, (time.time() - 8 * 86400,) * 2)
     with start(tmp_path, week) as node:
         heard(lambda: log_start(node.admin, "t"), bool)
 
 
-@pytest.mark.parametrize("purpose", ["history", "output"])
-def test_a_purpose_holds_in_the_bucket_and_after_a_restore(tmp_path, purpose):
+@pytest.mark.parametrize("purposes", [["history"], ["output", "input"]], ids=str)
+def test_a_purpose_holds_in_the_bucket_and_after_a_restore(tmp_path, purposes):
     (tmp_path / "bucket").mkdir()
     config = {
         "wellhead.connection.b.url": f"file://{tmp_path}/bucket",
         "wellhead.tier.connection": "b",
         "wellhead.tier.interval.ms": 1,
+        "log.retention.hours": 168,
         "offsets.topic.num.partitions": 1,
         "transaction.state.log.num.partitions": 1,
     }
     with start(tmp_path / "data", config) as node:
         create_topic(node.admin, "t", {"remote.storage.enable": "true"})
-        USES["load"][1](node) if purpose == "history" else node.run("sql", "-e", COPY)
+        USES["load"][1](node) if "history" in purposes else node.run("shell", "-c", COPY)
 
     backup = shutil.copytree(tmp_path / "bucket", tmp_path / "backup")
     with start(tmp_path / "new", config | {"wellhead.connection.b.url": backup.as_uri()}) as node:
@@ -388,7 +390,7 @@ def test_a_purpose_holds_in_the_bucket_and_after_a_restore(tmp_path, purpose):
     with start(tmp_path / "data", config) as node:
         assert "Retention" not in node.run("topic", "restore", "t", "--execute")
         node.assert_keeps("t")
-        assert node.describe("t")["purposes"] == [purpose]
+        assert node.describe("t")["purposes"] == purposes
 
 
 def test_a_mere_reader_is_warned_but_changes_nothing(secured, caplog):  # noqa: F811

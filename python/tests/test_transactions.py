@@ -161,7 +161,6 @@ def test_arrow_and_sql_see_only_committed_records(
     transactional: Factory, consumer: Factory, broker: Any, topic: str
 ) -> None:
     pyarrow = pytest.importorskip("pyarrow")
-    pytest.importorskip("datafusion")
     a, b = transactional(), transactional(transactional_id=f"{topic}-b")
 
     def write(p: Producer, **row: int) -> None:
@@ -190,7 +189,9 @@ def test_arrow_and_sql_see_only_committed_records(
     assert pyarrow.table(wellhead.table(topic, bootstrap=address)).to_pylist() == expected
     for columns, result in [("*", expected), ("count(*) AS n", [{"n": 3}])]:
         query = f'SELECT {columns} FROM "{topic}" ORDER BY n'
-        assert wellhead.sql(query, bootstrap=address).to_pylist() == result
+        with wellhead.connect(address) as db:
+            with pytest.warns(wellhead.dbapi.Warning, match="open transaction"):
+                assert db.execute(query).to_pylist() == result
 
 
 def test_ctrl_c_interrupts_a_wait(python: Factory) -> None:
