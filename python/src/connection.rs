@@ -280,7 +280,7 @@ impl Rows {
 }
 
 /// As in a row, a month has 30 days and a year 365.
-fn as_durations(column: ArrayRef) -> ArrayRef {
+pub fn as_durations(column: ArrayRef) -> ArrayRef {
     let Some(intervals) = column.as_primitive_opt::<IntervalMonthDayNanoType>() else {
         return column;
     };

@@ -4,6 +4,7 @@
 //! behind. For a table, a later row replaces the earlier one with its key, and `_deleted` marks a
 //! tombstone.
 
+use crate::connection::as_durations;
 use crate::errors;
 use crate::frame::Frame;
 use crate::wait::{self, ForkGuard, lock};
@@ -51,7 +52,7 @@ impl PushQuery {
         for ((field, ty), column) in
             self.schema.fields().iter().zip(&self.types).zip(&chunk.columns)
         {
-            columns.push((field.name.as_str(), ty.export(column)?, true));
+            columns.push((field.name.as_str(), as_durations(ty.export(column)?), true));
         }
         if self.key.is_some() {
             let deleted = (0..chunk.len()).map(|i| Some(chunk.op(i) == Op::Delete));

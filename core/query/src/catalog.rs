@@ -17,6 +17,7 @@ type Tables = HashMap<(String, TableOptions), Table>;
 pub struct QueryCatalog<'a> {
     pub request: &'a Request<'a>,
     pub warnings: QueryWarnings,
+    pub is_postgres: bool,
     /// The dialect `postgres` has a type for all digits of a time, but a window cannot use it.
     uses_microseconds: bool,
     resolved: Mutex<Tables>,
@@ -29,6 +30,7 @@ impl<'a> QueryCatalog<'a> {
         QueryCatalog {
             request,
             warnings: QueryWarnings::default(),
+            is_postgres,
             uses_microseconds,
             resolved: Mutex::default(),
         }

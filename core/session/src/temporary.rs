@@ -8,7 +8,7 @@ use crate::namespace::Namespace;
 use crate::origin::Origin;
 use crate::scope::Scope;
 use crate::sink::Output;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Code, Error, Result};
 use wellhead_sql::syntax::{Kind, Statement};
 use wellhead_streams::sql::QueryResult;
 use wellhead_streams_sql::{execute, inputs};
@@ -25,6 +25,12 @@ impl Namespace {
         if let Some(topic) = source.map(|source| &source.topic)
             && self.topics.find(topic)?.is_none()
         {
+            // The topic may only be hidden from this user.
+            if let Err(e) = self.topics.check_exists_readable(topic)
+                && e.code == Code::TOPIC_AUTHORIZATION_FAILED
+            {
+                return Err(e);
+            }
             return Err(Error::invalid_arg(format!(
                 "a temporary stream or table declares the columns of a topic, but the topic \
                  {topic} does not exist: omit TEMPORARY to create it"

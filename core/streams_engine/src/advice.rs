@@ -46,8 +46,8 @@ impl FrontEnd {
     pub fn keep_results(&self, for_program: &str) -> String {
         self.choose(
             for_program,
-            "Its results cannot continue. DROP it without DELETE TOPIC, which leaves its topic \
-             readable, and create the query again under another name",
+            "Its results cannot continue. DROP it with KEEP TOPIC, which leaves them readable, and \
+             create the query again under another name",
         )
     }
 

@@ -11,7 +11,7 @@ use wellhead_wire::{EXTENSION_API_KEY, Reader, Writer};
 
 impl Admin {
     /// Sends `body` to the extension of any node. It is never sent twice, so the outcome is unknown
-    /// after `TRANSPORT` or `TIMED_OUT`. Not a stable interface: use `pipelines::Client`.
+    /// after `TRANSPORT` or `TIMED_OUT`. Not a stable interface: use `sql::Connection`.
     #[doc(hidden)]
     pub fn extension_request(&self, body: &[u8], timeout: Duration) -> Result<Vec<u8>> {
         self.run("sending a statement", timeout, |call| send(call, body.to_vec()))
@@ -38,8 +38,8 @@ pub(crate) async fn send(mut call: AdminCall, body: Vec<u8>) -> Result<Vec<u8>> 
     let connection = connect(&mut call).await?;
     if !connection.versions.supports(EXTENSION_API_KEY) {
         let reason = format!(
-            "the broker at {} does not store queries: that needs Wellhead 0.3 or later on all \
-             nodes, built with the feature `pipelines`. Upgrade it, or run the query in the client",
+            "the broker at {} does not store tables or queries: that needs Wellhead with the \
+             feature `pipelines`. Use CREATE TEMPORARY, or run the query in a streams application",
             connection.address
         );
         return Err(Error::new(Code::UNSUPPORTED_FEATURE, reason));

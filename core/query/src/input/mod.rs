@@ -11,7 +11,8 @@ pub use topic::TopicScan;
 use crate::scan::{EXTENSION, JSON, Topic, normal};
 use crate::warnings::QueryWarnings;
 use arrow_array::{RecordBatch, RecordBatchOptions, UInt32Array};
-use arrow_schema::{DataType, Field as ArrowField, Schema, SchemaRef, TimeUnit};
+use arrow_schema::TimeUnit::{Microsecond, Nanosecond};
+use arrow_schema::{DataType, Field as ArrowField, Schema, SchemaRef};
 use std::path::PathBuf;
 use std::sync::Arc;
 use wellhead_base::Result;
@@ -93,13 +94,13 @@ impl Table {
         }
     }
 
-    /// Gives a file's columns with microseconds the type of the dialect `postgres`.
+    /// Gives a file's columns with microseconds the types of the dialect `postgres`.
     pub(crate) fn with_microseconds(mut self) -> Table {
         for ((_, ty), field) in self.columns.iter_mut().zip(self.schema.fields()) {
-            if let DataType::Timestamp(TimeUnit::Microsecond | TimeUnit::Nanosecond, _) =
-                field.data_type()
-            {
-                *ty = SqlType::PgTimestampTz;
+            match field.data_type() {
+                DataType::Timestamp(Microsecond | Nanosecond, _) => *ty = SqlType::PgTimestampTz,
+                DataType::Duration(Microsecond | Nanosecond) => *ty = SqlType::PgInterval,
+                _ => {}
             }
         }
         self

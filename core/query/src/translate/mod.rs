@@ -107,7 +107,7 @@ pub fn translate(
     } = translator;
 
     text_dates.propagate(&mut bound.query);
-    let is_text = |id| export.is_some() || text_dates.0.contains(id);
+    let is_text = |id| export.is_some() || !catalog.is_postgres && text_dates.0.contains(id);
     let output = Output::new(output, bound.query.output.iter().map(is_text).collect())?;
     let (memory, warnings) = (catalog.request.memory, catalog.warnings.clone());
     let functions = functions.into_iter().map(|(_, function)| function).collect();

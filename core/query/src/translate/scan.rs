@@ -1,6 +1,7 @@
 //! Scans. Each is a table of its own for the executor.
 
 use super::Translator;
+use super::microseconds::DURATION;
 use super::rows::{Block, Rows};
 use super::value::{Value, identifier};
 use crate::input::{Input, InputSource, Table};
@@ -102,6 +103,11 @@ impl Translator<'_> {
             let utc = |unit| DataType::Timestamp(unit, Some("+00:00".into()));
             let instant = value.cast(&DataType::Int64).cast(&utc(*unit));
             return self.physical(&instant.cast(&utc(TimeUnit::Microsecond)), ty);
+        }
+        if let (DataType::Duration(_), SqlType::PgInterval) = (&value.ty, ty) {
+            let micros = value.cast(&DURATION).cast(&DataType::Int64).cast(&DataType::Utf8);
+            let micros = self.define(micros, SqlType::String);
+            return self.scalar(&call("||", [micros, lit(" microseconds")]));
         }
         let is_uuid = *ty == SqlType::String && value.ty == DataType::FixedSizeBinary(16);
         if is_uuid { self.physical(&value, ty) } else { Ok(value) }

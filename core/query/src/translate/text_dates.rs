@@ -1,4 +1,4 @@
-//! Finds the columns whose dates are text in JSON output, where other dates are milliseconds.
+//! Finds the columns whose dates are text in the classic dialect, where others are milliseconds.
 //! They derive from a date of Parquet, of `to_date` or of a DataFusion function.
 
 use std::collections::HashSet;

@@ -75,9 +75,10 @@ impl Scan {
         let Some(time) = &self.as_of else { return Ok(None) };
         let row = Chunk::new(Schema::new(Vec::new(), 0)?, Vec::new(), vec![0]);
         let value = Bound::new(&time.clone().cast(Type::Int), &row.schema)?.eval(&row)?;
-        let invalid = || format!("FOR SYSTEM_TIME AS OF needs a timestamp, but {time} is null");
+        let invalid =
+            || Error::invalid_arg("FOR SYSTEM_TIME AS OF needs a timestamp, but it is null");
         let time_ms = value.as_primitive::<Int64Type>().iter().next();
-        time_ms.filter(Option::is_some).ok_or_else(|| Error::invalid_arg(invalid()))
+        time_ms.filter(Option::is_some).ok_or_else(invalid)
     }
 }
 

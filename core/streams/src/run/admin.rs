@@ -241,17 +241,6 @@ impl Applications {
         Ok(deleted)
     }
 
-    /// The applications with this prefix that feed these topics, do not run, and have input left.
-    /// Each comes with one source of that input.
-    #[doc(hidden)]
-    pub fn stopped_writers(
-        &self,
-        prefix: &str,
-        topics: &BTreeSet<String>,
-    ) -> Result<Vec<(String, String)>> {
-        super::upstream::stopped_writers(self.connection(), prefix, topics)
-    }
-
     /// Whether the application's commits and its recorded plan allow that it wrote this topic.
     #[doc(hidden)]
     pub fn may_have_written(&self, application: &str, topic: &str, id: &str) -> Result<bool> {

@@ -203,7 +203,8 @@ def _cell(v: Any) -> str:
         return ""
     if isinstance(v, _dt.datetime):
         utc = v.astimezone(_dt.timezone.utc) if v.utcoffset() else v
-        return utc.strftime("%Y-%m-%d %H:%M:%S") + (f".{v.microsecond // 1000:03}" if v.microsecond else "")
+        fraction = f".{v.microsecond:06}".removesuffix("000") if v.microsecond else ""
+        return utc.strftime("%Y-%m-%d %H:%M:%S") + fraction
     if isinstance(v, float):
         text = repr(v)
         return text[:-2] if text.endswith(".0") else text

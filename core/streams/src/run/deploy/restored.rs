@@ -46,9 +46,8 @@ impl Deployer<'_> {
                  `wellhead streams reset {}`",
                 self.config.application
             ),
-            "To keep them, DROP the query without DELETE TOPIC, which leaves its topic readable, \
-             and create it again under another name. To start over, DROP it with DELETE TOPIC, and \
-             create it again",
+            "To keep them, DROP the query with KEEP TOPIC, and create it again under another name. \
+             To start over, DROP it with DELETE TOPIC, and create it again",
         );
         let text = format!(
             "the rows of {sink} cannot be computed again, because the cluster was restored without \

@@ -200,10 +200,6 @@ impl WriterGraph {
         self.outlines.iter().filter(|(_, outline)| outline.is_forbidden).map(|(name, _)| name)
     }
 
-    pub fn sources_of(&self, application: &str) -> impl Iterator<Item = &String> {
-        self.outlines.get(application).into_iter().flat_map(|outline| &outline.sources)
-    }
-
     /// The writers that have a commit topic.
     pub fn followed(&self) -> impl Iterator<Item = (&String, &Writer)> {
         self.writers.iter().filter(|(_, writer)| writer.log_id.is_some())

@@ -23,12 +23,10 @@ mod discovery;
 mod follower;
 mod gate;
 mod log_reader;
-mod stopped;
 mod warnings;
 mod writer;
 
 pub(super) use follower::Upstream;
-pub(super) use stopped::stopped_writers;
 pub(super) use warnings::WarningLog;
 
 use std::collections::BTreeSet;
