@@ -213,8 +213,6 @@ test-cluster: test-setup ## killed, isolated and paused nodes (as root), and hos
 test-interop: test-setup flights-go ## foreign clients, Apache Kafka, kill -9 [ONLY=test_files.py]
 	@$(RUN) interop
 
-interop: test-interop
-
 test-integration: test-setup flights-go ## what CI adds: most interop suites, and faults
 	@$(STEP) "integration tests" $(RUN) interop-main faults
 	@$(MAKE) skips
@@ -394,7 +392,6 @@ fuzz: ## the fuzz targets, two at a time, SECONDS=60 each; FUZZ_ASAN=1 adds Addr
 	@tests/fuzz/run.sh $(SECONDS)
 
 soak: export WELLHEAD_BIN := $(BIN)/wellhead
-soak: export WELLHEAD_EDIT_SEEDS := 20
 soak: build sim-bugs soak-border hostile ## ten times the seeds, more kills, leak checks
 	@$(SIM)/wellhead-sim --seeds 20000 --from 2000
 	@$(SIM)/wellhead-quorum-sim --seeds 1000 --from 101
@@ -402,11 +399,14 @@ soak: build sim-bugs soak-border hostile ## ten times the seeds, more kills, lea
 	@$(SIM)/wellhead-cluster-sim --seeds 1000 --from 1000000101
 	@$(SIM)/wellhead-cluster-sim --seeds 1000 --from 2000000101
 	export PROPTEST_RNG_SEED=$$RANDOM; echo "seed $$PROPTEST_RNG_SEED"; $(MAKE) test-rust
-	cd python && WELLHEAD_ORACLE_SEEDS=1000:200 WELLHEAD_KILL_ROUNDS=50 \
+	WELLHEAD_SEEDS=20 cargo test --workspace --lib -- edited_chains pipeline_edits
+	cd python && WELLHEAD_SEED_RANGE=1000:200 WELLHEAD_KILL_ROUNDS=50 \
 		$(PY) -m pytest -q tests/test_oracle.py tests/test_nexmark.py
-	cd python && WELLHEAD_STATEMENT_SEEDS=1000:1000 WELLHEAD_PROCESS_SEEDS=1000:100 \
-		$(PY) -m pytest -q tests/test_statements.py
-	cd python && WELLHEAD_FRONT_END_SEEDS=1000:300 $(PY) -m pytest -q tests/test_sql_differential.py
+	cd python && WELLHEAD_SEED_RANGE=1000:1000 \
+		$(PY) -m pytest -q tests/test_statements.py -k 'test_driver or test_one_off'
+	cd python && WELLHEAD_SEED_RANGE=1000:100 \
+		$(PY) -m pytest -q tests/test_statements.py -k 'test_processes or test_every_commit'
+	cd python && WELLHEAD_SEED_RANGE=1000:300 $(PY) -m pytest -q tests/test_sql_differential.py
 	WELLHEAD_SEED=$$RANDOM WELLHEAD_FAULT_ROUNDS=60 WELLHEAD_KILL_ROUNDS=300 \
 		$(PY) -m pytest -q tests/interop/test_faults.py tests/interop/test_kill.py
 	WELLHEAD_EVENT_STORE_ROUNDS=20 $(PY) -m pytest -q tests/interop/test_event_store_faults.py

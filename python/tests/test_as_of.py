@@ -118,7 +118,7 @@ def test_local_times_and_seconds_cause_a_warning(node: Node, oracle: Any) -> Non
         (f"s {AS_OF} 5", "WHERE _timestamp"),
         (f"t {AS_OF} n", "needs a constant timestamp"),
         (f"t {AS_OF} _timestamp", "needs a constant timestamp"),
-        (f"t {AS_OF} NULL", "needs a (constant )?timestamp"),
+        (f"t {AS_OF} NULL", "needs a timestamp, but it is null"),
         (f"t {AS_OF} 'soon'", "soon"),
         (f"t {AS_OF} 5 {AS_OF} 6", "once"),
         (f"s JOIN (SELECT * FROM t) {AS_OF} 5 b ON true", "must follow the name"),

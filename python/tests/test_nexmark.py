@@ -1,7 +1,7 @@
 """Nexmark through programs of streams, against DuckDB's answers over the same events: exactly equal, whatever the batches, partitions and restarts.
 
 A seed decides the events, the order in which they come, how they are cut into batches, what partition each is in and when the program
-restarts; it is in the test's name. WELLHEAD_ORACLE_SEEDS=FIRST:COUNT runs others. That a row more or less makes these tests fail is a
+restarts; it is in the test's name. WELLHEAD_SEED_RANGE=FIRST:COUNT runs others. That a row more or less makes these tests fail is a
 test by itself (`test_a_lost_row_is_seen`).
 """
 
@@ -20,7 +20,7 @@ import wellhead
 import wellhead.streams as ws
 from wellhead.admin import NewTopic
 
-FIRST, COUNT = map(int, os.environ.get("WELLHEAD_ORACLE_SEEDS", "1:3").split(":"))
+FIRST, COUNT = map(int, os.environ.get("WELLHEAD_SEED_RANGE", "1:3").split(":"))
 SEEDS = range(FIRST, FIRST + COUNT)
 EVENTS = 2_500
 #: A commit or stop that takes this long hangs. One poll of all queries needs up to 5 s of CPU time

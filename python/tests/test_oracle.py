@@ -2,7 +2,7 @@
 
 A seed decides the rows (with nulls, deletions, out-of-order times), the program (a shape, with its filters, windows, aggregates and
 joins drawn), and how the rows come: the batches, the partitions, the restarts. Both sides get expressions as one SQL text. It is in the
-test's name; WELLHEAD_ORACLE_SEEDS=FIRST:COUNT runs others.
+test's name; WELLHEAD_SEED_RANGE=FIRST:COUNT runs others.
 
 What is compared: of a stream all rows, of a table the last one of each key. Floats are multiples of a quarter, so that sums are exact in
 any order; times are unique, so that the first and the last of a group are determined.
@@ -22,7 +22,7 @@ import pytest
 import wellhead.streams as ws
 from wellhead.streams import functions as F
 
-FIRST, COUNT = map(int, os.environ.get("WELLHEAD_ORACLE_SEEDS", "1:8").split(":"))
+FIRST, COUNT = map(int, os.environ.get("WELLHEAD_SEED_RANGE", "1:8").split(":"))
 T0 = 1_600_000_000_000
 #: From the first row to the last, and a time at which every window is closed.
 SPAN_MS, END = 60_000, T0 + 100_000_000

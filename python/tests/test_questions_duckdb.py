@@ -1,6 +1,6 @@
 """Generated one-off queries over generated rows: both engines give DuckDB's rows, in its order.
 
-WELLHEAD_QUESTION_SEEDS=1000:500 runs 500 seeds from 1000 on.
+WELLHEAD_SEED_RANGE=1000:500 runs 500 seeds from 1000 on.
 """
 
 import datetime
@@ -108,7 +108,7 @@ def as_floats(row):
     return [float(value) if isinstance(value, Decimal) else value for value in row]
 
 
-@pytest.mark.parametrize("seed", seeds("WELLHEAD_QUESTION_SEEDS", range(1, 7)))
+@pytest.mark.parametrize("seed", seeds(range(1, 7)))
 def test_rows_are_those_of_duckdb(seed, tmp_path):
     rng = random.Random(seed)
     tables = {"t": rows(rng, 60), "u": rows(rng, 15)}

@@ -1,6 +1,6 @@
 """Through a real broker, one-off queries on both engines and stored views must give DuckDB's rows.
 
-WELLHEAD_FRONT_END_SEEDS=1000:100 runs 100 seeds from 1000 on.
+WELLHEAD_SEED_RANGE=1000:100 runs 100 seeds from 1000 on.
 """
 
 import json
@@ -107,7 +107,7 @@ class Scenario:
             self.check(f"SELECT * FROM {name}")
 
 
-@pytest.mark.parametrize("seed", seeds("WELLHEAD_FRONT_END_SEEDS", range(9)))
+@pytest.mark.parametrize("seed", seeds(range(9)))
 def test_views_and_one_off_queries_equal_duckdb(server, seed):
     scenario = Scenario(server, seed)
     live = scenario.store_query(scenario.inputs, depth=1)
@@ -128,7 +128,7 @@ def test_views_and_one_off_queries_equal_duckdb(server, seed):
             scenario.check(query.sql[1:-1], engine)
 
 
-@pytest.mark.parametrize("seed", seeds("WELLHEAD_FRONT_END_SEEDS", [0, 1, 2, 3, 4, 5, 7, 12]))
+@pytest.mark.parametrize("seed", seeds([0, 1, 2, 3, 4, 5, 7, 12]))
 def test_an_edited_chain_equals_duckdb(server, seed):
     scenario = Scenario(server, seed)
     first = scenario.store_query(scenario.inputs, depth=0)
@@ -155,7 +155,7 @@ STAGES = [
 ]
 
 
-@pytest.mark.parametrize("seed", seeds("WELLHEAD_FRONT_END_SEEDS", range(3)))
+@pytest.mark.parametrize("seed", seeds(range(3)))
 def test_a_window_after_a_chain_of_streams_equals_duckdb(server, seed):
     draw, oracle, start_ms = Generator(seed), duckdb.connect(), int(time.time() - 86_400) * 1000
     server.execute("CREATE STREAM s0 (g bigint, n bigint) WITH (partitions = 3)")

@@ -1,7 +1,7 @@
 """The statements of standard_sql.txt as continuous queries, against DuckDB.
 
 The inputs have nulls, duplicates, updates and deletes, in several partitions. Results are compared
-before any input and after every batch. WELLHEAD_STANDARD_SEED draws other rows.
+before any input and after every batch. WELLHEAD_SEED draws other rows.
 """
 
 import json
@@ -42,7 +42,7 @@ Step = tuple[dict[str, list[tuple[Any, int, int]]], duckdb.DuckDBPyConnection]
 
 @pytest.fixture(scope="module")
 def steps() -> list[Step]:
-    rng = random.Random(int(os.environ.get("WELLHEAD_STANDARD_SEED", "1")))
+    rng = random.Random(int(os.environ.get("WELLHEAD_SEED", "1")))
     contents: dict[str, dict[int, Any]] = {name: {} for name in KINDS}
     steps: list[Step] = []
     for step in range(BATCHES + 1):

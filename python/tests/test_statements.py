@@ -1,8 +1,7 @@
 """Differential tests of whole SQL statements: every engine must give DuckDB's result.
 
-WELLHEAD_STATEMENT_SEEDS=1000:500 runs 500 seeds from 1000 on in the test driver and as one-off
-queries. WELLHEAD_PROCESS_SEEDS does the same for real processes, and WELLHEAD_COMMIT_SEEDS for each
-commit of a pipeline. Seeds from 1000000 on draw nested statements.
+WELLHEAD_SEED_RANGE=1000:500 runs 500 seeds from 1000 on.
+Seeds from 1000000 on draw nested statements.
 """
 
 from collections.abc import Iterator
@@ -46,7 +45,6 @@ PROCESS_SEEDS = [
     FIRST_SEED + 4,  # a window Top-N
 ]
 COMMIT_SEEDS = seeds(
-    "WELLHEAD_COMMIT_SEEDS",
     [
         *range(14),
         *range(FIRST_SEED, FIRST_SEED + 8),
@@ -62,7 +60,7 @@ def bootstrap(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
         yield b.bootstrap_servers
 
 
-@pytest.mark.parametrize("seed", seeds("WELLHEAD_STATEMENT_SEEDS", DRIVER_SEEDS))
+@pytest.mark.parametrize("seed", seeds(DRIVER_SEEDS))
 def test_driver(seed: int) -> None:
     case = draw_case(seed)
     print(case)
@@ -70,7 +68,7 @@ def test_driver(seed: int) -> None:
     assert not found, found
 
 
-@pytest.mark.parametrize("seed", seeds("WELLHEAD_STATEMENT_SEEDS", ONE_OFF_SEEDS))
+@pytest.mark.parametrize("seed", seeds(ONE_OFF_SEEDS))
 def test_one_off_engines(seed: int, bootstrap: str) -> None:
     case, prefix = draw_case(seed), f"once{seed}-"
     Topics(case, bootstrap, prefix).write(case.records)
@@ -81,7 +79,7 @@ def test_one_off_engines(seed: int, bootstrap: str) -> None:
         assert not found, f"{engine}: {found}"
 
 
-@pytest.mark.parametrize("seed", seeds("WELLHEAD_PROCESS_SEEDS", PROCESS_SEEDS))
+@pytest.mark.parametrize("seed", seeds(PROCESS_SEEDS))
 def test_processes(seed: int, bootstrap: str) -> None:
     case = draw_case(seed)
     check_in_processes(case, Topics(case, bootstrap, f"run{seed}-"), in_duckdb(case))

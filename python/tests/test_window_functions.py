@@ -1,7 +1,7 @@
 """Window functions and unbounded joins against DuckDB, with nulls, ties, updates and deletions.
 
 A seed decides the rows, their disorder, the batches and the restarts.
-WELLHEAD_ORACLE_SEEDS=FIRST:COUNT runs others.
+WELLHEAD_SEED_RANGE=FIRST:COUNT runs others.
 """
 
 import functools
@@ -17,7 +17,7 @@ from sql_oracle import Batch, assert_same, run_continuous, windows
 
 import wellhead.streams as ws
 
-FIRST, COUNT = map(int, os.environ.get("WELLHEAD_ORACLE_SEEDS", "1:1").split(":"))
+FIRST, COUNT = map(int, os.environ.get("WELLHEAD_SEED_RANGE", "1:1").split(":"))
 PARTITIONS = {"a": 3, "b": 2, "t": 2}
 COLUMNS = "id int, g string, v int, ts timestamp"
 DECLARE = f"""

@@ -1,6 +1,6 @@
 //! Three processes in separate network namespaces, under a produce and consume workload. One is
 //! partitioned, paused or out of disk space. `make test-cluster` runs this as root. A fault can
-//! leave client state that only the next one exposes, so `WELLHEAD_FAULTS_SEED=n` selects another
+//! leave client state that only the next one exposes, so `WELLHEAD_SEED=n` selects another
 //! order.
 
 use std::time::Instant;
@@ -191,12 +191,12 @@ fn a_cluster_outlives_cuts_stops_and_a_full_disk() {
     if !net::within_namespaces("a_cluster_outlives_cuts_stops_and_a_full_disk") {
         return;
     }
-    let seed = std::env::var("WELLHEAD_FAULTS_SEED").map_or(0, |s| s.parse().expect("a number"));
+    let seed = std::env::var("WELLHEAD_SEED").map_or(0, |s| s.parse().expect("a number"));
     let (mut faults, mut rng) = (FAULTS, Rng::seeded(seed));
     if seed != 0 {
         (1..faults.len()).rev().for_each(|i| faults.swap(i, rng.below(i as u64 + 1) as usize));
     }
-    eprintln!("WELLHEAD_FAULTS_SEED={seed}: {faults:?}");
+    eprintln!("WELLHEAD_SEED={seed}: {faults:?}");
     let cluster = Cluster::start();
     faults.into_iter().for_each(|fault| cluster.suffers(fault, &mut rng));
     cluster.lost_nothing();

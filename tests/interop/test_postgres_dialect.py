@@ -11,7 +11,7 @@ from sink_targets import USER, Postgres
 import wellhead
 from wellhead._wellhead import _use_datafusion
 
-SEED = int(os.environ.get("WELLHEAD_DIALECT_SEED", "1"))
+SEED = int(os.environ.get("WELLHEAD_SEED", "1"))
 QUERIES = statements("queries.sql")
 #: A view computes this many expressions.
 VIEW_COLUMNS = 60

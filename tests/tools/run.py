@@ -47,7 +47,7 @@ STREAMS_SIMULATIONS = {"wellhead_streams": "run::sim::", "wellhead_streams_engin
 FIRST_PYTHON = [
     f"tests/test_{name}.py"
     for name in """admin aio aio_consumer aio_producer arrow batch callbacks clients committed conf
-        group iteration released_programs share streams_aggregates streams_app
+        connection_temporary group readme share streams_aggregates streams_app
         streams_exactly_once streams_functions streams_keys streams_process streams_sql""".split()
 ]
 FIRST_GO = ("kafka", "streams")

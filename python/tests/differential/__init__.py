@@ -4,8 +4,8 @@ import os
 from collections.abc import Iterable
 
 
-def seeds(variable: str, default: Iterable[int]) -> Iterable[int]:
-    if variable not in os.environ:
+def seeds(default: Iterable[int]) -> Iterable[int]:
+    if "WELLHEAD_SEED_RANGE" not in os.environ:
         return default
-    first, count = map(int, os.environ[variable].split(":"))
+    first, count = map(int, os.environ["WELLHEAD_SEED_RANGE"].split(":"))
     return range(first, first + count)

@@ -1,4 +1,4 @@
-//! Edits of pipelines and totals whose input has expired. `WELLHEAD_EDIT_SEEDS` sets the number of
+//! Edits of pipelines and totals whose input has expired. `WELLHEAD_SEEDS` sets the number of
 //! seeds.
 
 use super::pipelines::{BALANCES, BOOKS, CREDITS, DEBITS, TRANSFERS, bank};
@@ -95,7 +95,7 @@ fn simulate(seed: u64) {
 
 #[test]
 fn an_edited_pipeline_equals_a_fresh_run_although_its_input_expires() {
-    (0..std::env::var("WELLHEAD_EDIT_SEEDS").map_or(1, |n| n.parse().unwrap())).for_each(simulate);
+    (0..std::env::var("WELLHEAD_SEEDS").map_or(1, |n| n.parse().unwrap())).for_each(simulate);
 }
 
 #[test]

@@ -91,11 +91,6 @@ pub fn lookup(name: &str) -> Option<&'static Function> {
 pub(super) fn internal() -> impl Iterator<Item = &'static Function> {
     internal::TABLE.iter().chain(postgres::TABLES.into_iter().flatten())
 }
-/// Whether only SQL's typing generates this function. Release 0.3.0 has none of them.
-#[doc(hidden)]
-pub fn is_internal(name: &str) -> bool {
-    internal().any(|f| f.name == name)
-}
 /// Like [`lookup`], but an unknown name is an error that suggests the nearest one.
 pub fn find(name: &str) -> Result<&'static Function> {
     lookup(name).ok_or_else(|| {
