@@ -13,7 +13,7 @@ use wellhead_datafusion::Engine;
 use wellhead_query::cache::{CachedScan, ChunkReader, ScanCache};
 use wellhead_query::decode::RecordDecoder;
 use wellhead_query::executor::{Executor, FunctionKind};
-use wellhead_query::input::{InputSource, TopicScan};
+use wellhead_query::input::InputSource;
 use wellhead_query::limits::MemoryLimit;
 use wellhead_query::scan::{self, Cluster, Topic};
 use wellhead_query::warnings::QueryWarnings;
@@ -314,10 +314,11 @@ fn the_number_of_chunks_does_not_multiply_the_warnings_of_unknown_fields() {
     f.send(&f.session.producer, 0, (0..2 * CHUNK).map(record));
 
     let cluster = Cluster::new(&client(&f.session), WAIT).unwrap();
-    let (topic, range) = (Topic::new(source).into(), scan::Range::default());
-    let (scan, warnings) = (TopicScan { topic, range, filter: None }, QueryWarnings::default());
-    let memory = MemoryLimit::new(1 << 30).unwrap();
-    let reader = scan.open(&cluster, f.cache.as_ref(), &[0], false, memory, warnings.clone());
+    let (topic, warnings) = (std::sync::Arc::new(Topic::new(source)), QueryWarnings::default());
+    let (id, parts) = cluster.parts(&topic.source, &scan::Range::default(), &warnings).unwrap();
+    let chunks = CachedScan::plan(f.cache.as_ref(), &cluster, &topic, (id, &parts), &[0]).unwrap();
+    let reader =
+        ChunkReader::new(&chunks, 0..chunks.chunk_count(), None, warnings.clone(), 1 << 30);
     let mut reader = reader.unwrap();
     while reader.next(&|| true).unwrap().is_some() {}
     assert_eq!((f.files().len(), warnings.lines().len()), (2, 10));
