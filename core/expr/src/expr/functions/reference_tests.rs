@@ -1,133 +1,113 @@
-//! Generates `docs/reference/functions.md` from the function table, and checks that it is current.
+//! Generates `docs/reference/functions.md` from the function table and the text in `reference.md`,
+//! and checks that it is current.
 
-use super::{TABLES, dates, time, time_pattern};
+use super::{Function, TABLES, dates, time, time_pattern};
 use std::fmt::Write;
 
-const INTRODUCTION: &str = "# SQL functions
-<!-- Generated from core/expr/src/expr/functions by
-     WELLHEAD_REGENERATE=1 cargo test -p wellhead-expr --lib reference -->
+/// What a connection takes from PostgreSQL, for each of [`TABLES`]. A test of `wellhead_sql`
+/// compares the page with the definitions.
+const POSTGRES: [&str; TABLES.len()] = [
+    "= != <> < <= > >= num_nonnulls num_nulls",
+    "AND OR NOT",
+    "+ - * / % ^ & | # ~ << >> abs ceil ceiling div floor mod round sign trunc",
+    "acos asin atan atan2 cbrt cos cosh cot degrees exp factorial gcd lcm ln log log10 pi pow power
+     radians random sin sinh sqrt tan tanh width_bucket",
+    "CASE coalesce greatest least nullif",
+    "|| ^@ ~ ~* !~ !~* LIKE ILIKE ascii bit_length btrim char_length character_length chr concat
+     concat_ws format initcap left length lower lpad ltrim octet_length overlay position
+     quote_literal quote_nullable regexp_count regexp_like regexp_match regexp_matches
+     regexp_replace regexp_split_to_array regexp_split_to_table regexp_substr repeat replace reverse
+     right rpad rtrim split_part starts_with string_to_array string_to_table strpos substr substring
+     translate trim upper",
+    "age current_date current_timestamp date date_bin date_part date_trunc extract justify_days
+     justify_hours justify_interval localtime localtimestamp make_date make_interval make_time
+     make_timestamp make_timestamptz now statement_timestamp timezone to_char to_date to_timestamp
+     transaction_timestamp",
+    "-> ->> #> #>> #- @> <@ ? ?| ?& array_to_json json_array_length jsonb_array_elements
+     jsonb_array_elements_text jsonb_array_length jsonb_build_array jsonb_build_object jsonb_concat
+     jsonb_each jsonb_each_text jsonb_exists jsonb_exists_all jsonb_exists_any jsonb_extract_path
+     jsonb_extract_path_text jsonb_object_keys jsonb_pretty jsonb_set jsonb_strip_nulls jsonb_typeof
+     row_to_json to_jsonb",
+    "|| @> <@ && array_append array_cat array_length array_lower array_position array_prepend
+     array_remove array_replace array_to_string array_upper cardinality generate_series unnest",
+    "row",
+    "",
+    "",
+    "convert_from convert_to decode encode gen_random_uuid md5 sha256 sha512 to_hex",
+];
 
-These scalar functions and operators belong to the streams APIs and the classic dialect. A
-connection has them too, unless [PostgreSQL](postgres.md) has one of that name.
-See also [aggregates](aggregates.md) and [casts](types.md#casts).
-SQL statements have [further functions](#functions-of-sql-statements), and one-off queries also have
-those of DataFusion, such as `random()`.
+/// Names that a connection refuses, because they mean something else in PostgreSQL.
+const REFUSED: [&str; 2] = ["strip", "timestamp"];
 
-- Names are case-insensitive. Arguments in brackets are optional.
-- A null argument gives null, unless the description says otherwise.
-- Overflow, division by zero and invalid values give null, and are
-  [counted](types.md#failed-values).
-- String positions count characters from 1. List and JSON indexes start at 0, and negative ones
-  count from the end. A JSON path looks like `'$.items[0].price'`.
-- Timestamps are UTC with millisecond precision. SQL statements also have
-  [dates, times and intervals](types.md#dates-times-and-intervals). In the streams APIs, a date is a
-  timestamp, and `INTERVAL '10' SECOND` is an int of milliseconds.
-- `now()`, `current_timestamp` and `current_date` use the start of a one-off query, and the
-  processing time of a row in a continuous query. A materialized view
-  [follows the clock](postgres.md#views-of-the-current-time) in its comparisons.
-- A lambda is `x -> expression` or `x => expression`, and can use the row's columns. Over a map it
-  takes the key and the value: `(k, v) -> v > 0`. Lambdas nest at most 6 deep.
-- A function that produces more than 256 MiB for one batch of rows fails the query. A
-  [memory budget](../guides/state.md#limits-under-a-budget) limits the memory and work per row.
-- Regular expressions have the syntax of Rust's `regex` crate. The flags are `i` (ignore case), `m`
-  (`^` and `$` match at each line), `s` (`.` matches a newline) and `x` (ignore whitespace).
-";
+const HEADER: &str = "| Signature | Description | Aliases |\n|---|---|---|\n";
+
+fn belongs_to_postgres(name: &str) -> bool {
+    let mut names = POSTGRES.iter().flat_map(|names| names.split_whitespace()).chain(REFUSED);
+    names.any(|known| known.eq_ignore_ascii_case(name))
+}
+
+/// An operator's signature is not a call of its name.
+fn is_addition(function: &Function) -> bool {
+    function.doc.starts_with(&format!("{}(", function.name)) && !belongs_to_postgres(function.name)
+}
 
 fn code_list<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
     items.into_iter().map(|item| format!("`{item}`")).collect::<Vec<_>>().join(", ")
 }
 
-fn render() -> String {
-    let mut page = INTRODUCTION.to_owned();
-    for (heading, tables) in TABLES {
-        writeln!(page, "\n## {heading}\n\n| Signature | Description | Aliases |\n|---|---|---|")
-            .unwrap();
-        for function in tables.iter().copied().flatten() {
-            let (signature, description) = function.doc.split_once(": ").expect(function.doc);
-            let signature = signature.replace('|', "\\|");
-            // Symbolic aliases are for the builder APIs, and not all of them are SQL operators.
-            let names = function.aliases.iter().filter(|a| a.starts_with(char::is_alphabetic));
-            let aliases = code_list(names.copied());
-            writeln!(page, "| `{signature}` | {description} | {aliases} |").unwrap();
+/// Symbolic aliases are for the builder APIs, and not all of them are SQL operators.
+fn aliases(function: &Function) -> impl Iterator<Item = &'static str> {
+    function.aliases.iter().copied().filter(|alias| alias.starts_with(char::is_alphabetic))
+}
+
+fn table_row(function: &Function, aliases: impl Iterator<Item = &'static str>) -> String {
+    let (signature, description) = function.doc.split_once(": ").expect(function.doc);
+    format!("| `{}` | {description} | {} |\n", signature.replace('|', "\\|"), code_list(aliases))
+}
+
+fn sections() -> String {
+    let mut text = String::new();
+    for ((heading, tables), names) in TABLES.into_iter().zip(POSTGRES) {
+        writeln!(text, "\n## {heading}").unwrap();
+        if !names.is_empty() {
+            writeln!(text, "\nFrom PostgreSQL: {}.", code_list(names.split_whitespace())).unwrap();
+        }
+
+        let additions = tables.iter().copied().flatten().filter(|function| is_addition(function));
+        let row = |f| table_row(f, aliases(f).filter(|alias| !belongs_to_postgres(alias)));
+        let rows: String = additions.map(row).collect();
+        if !rows.is_empty() {
+            write!(text, "\n{HEADER}{rows}").unwrap();
         }
     }
-    page.push_str("\n## Units and format specifiers\n\n| Function | Accepts |\n|---|---|\n");
-    for (function, values) in [
-        ("date_trunc", code_list(time::TRUNC)),
-        ("date_part", code_list(time::PARTS)),
-        ("date_diff", code_list(dates::UNITS)),
-        ("strftime", code_list(time_pattern::SPECIFIERS.split(' '))),
-        ("format_timestamp", code_list(time_pattern::LETTERS.split(' '))),
-    ] {
-        writeln!(page, "| `{function}` | {values} |").unwrap();
-    }
-    page + "
-A unit is a constant string, singular or plural. The parts `millisecond` and `microsecond` count
-from the start of the minute, and `epoch` is in seconds. Specifiers are as in C, except that `%f` is
-microseconds and `%g` is milliseconds. A minus sign, as in `%-d`, removes the zero padding.
-`date_diff`, `timestampadd` and `timestampdiff` have the same units, and accept them without quotes.
+    text
+}
 
-A pattern without `%` is a Java pattern, in which literal letters are quoted:
-`'yyyy-MM-dd''T''HH:mm:ssXXX'`. `YYYY` and `DD` are rejected, because Java reads them as the
-week-based year and the day of the year. Names are English. Text that does not match gives null.
+fn render() -> String {
+    let (additions, others): (Vec<_>, Vec<_>) = super::all().partition(|f| is_addition(f));
+    let engine: String = others.iter().map(|f| table_row(f, aliases(f))).collect();
+    let taken_aliases = additions.iter().flat_map(|f| {
+        let taken = aliases(f).filter(|alias| belongs_to_postgres(alias));
+        taken.map(|alias| format!("`{alias}` for `{}`", f.name))
+    });
 
-## Functions of SQL statements
+    let accepts = |name: &str, values: &[&str]| {
+        format!("| `{name}` | {} |\n", code_list(values.iter().copied()))
+    };
+    let words = |text: &'static str| text.split(' ').collect::<Vec<_>>();
+    let units = [
+        accepts("date_diff", &dates::UNITS),
+        accepts("strftime", &words(time_pattern::SPECIFIERS)),
+        accepts("format_timestamp", &words(time_pattern::LETTERS)),
+    ];
+    let engine_units = [accepts("date_trunc", &time::TRUNC), accepts("date_part", &time::PARTS)];
 
-The streams APIs lack these. A user-defined function of the same name takes precedence.
-
-| Signature | Description |
-|---|---|
-| `current_time`, `localtime` | the time of day of `now()` |
-| `date(value)` | `CAST(value AS date)` |
-| `to_date(text[, template])` | parses a date; an int is days since 1970 |
-| `to_char(time, template)` | formats a date, time or timestamp |
-| `make_time(hour, minute, seconds)` | builds a time |
-| `age([to, ]from)` | the interval in years, months and days; `to` defaults to `current_date` |
-| `last_day(date)` | the last day of the month |
-| `dayname(date)`, `monthname(date)` | the English name |
-| `isodow(date)` | 1 (Monday) to 7 |
-| `epoch(value)`, `to_unixtime(value)` | `EXTRACT(epoch FROM value)` |
-| `date_add(date, n)`, `date_sub(date, n)` | adds or subtracts days, or an interval |
-| `time_bucket(width, time[, origin])` | the origin, or an offset from it, aligns the buckets; it defaults to Monday 2000-01-03 for a constant width of whole weeks, to 2000-01-01 for months, and otherwise to 1970-01-01 |
-| `sha256(text or bytes)`, `sha512(text or bytes)` | the hash as bytes, which `hex` prints |
-| `isnan(a)` | whether a is NaN |
-| `nvl2(a, b, c)` | b if a is not null, otherwise c |
-| `array_has(list, value)` | `array_contains`; both also take a JSON array |
-| `typeof(value)` | the name of the type |
-| `try(value)` | the value, without counting its failures |
-
-A template is a string literal: a strftime pattern, or PostgreSQL's `YYYY`, `YY`, `IYYY`, `Q`,
-`Month`, `Mon`, `MM`, `WW`, `W`, `IW`, `DDD`, `DD`, `Day`, `Dy`, `D`, `ID`, `HH24`, `HH12`, `MI`,
-`SS`, `MS`, `US`, `AM` and `TZ`. `FM` before a field removes its padding, and other letters need
-double quotes. `to_date` and `to_timestamp` take either a template or a Java pattern.
-
-## Time zones
-
-A zone is an IANA name such as `'Europe/Berlin'` or an offset such as `'+02:00'`. The rules are
-built in, and have daylight saving time up to 2099. A local time that is repeated or skipped takes
-the offset from before the change. Abbreviations such as `PDT` can be formatted, but not parsed.
-Group by `date_trunc('day', time, zone)` for local days; windows are aligned to UTC.
-
-In SQL statements, `time AT TIME ZONE zone` is the local time of a `timestamptz`, and the instant of
-any other timestamp, as in PostgreSQL. A column is a `timestamptz` if it is declared so, or has a
-zone in a data frame or Parquet file. Cast any other instant: `at::timestamptz AT TIME ZONE ...`.
-
-## User-defined functions
-
-An application can register scalar functions for its later SQL statements. One-off queries and
-queries that are stored in the server cannot call them.
-
-| Language | Registration |
-|---|---|
-| Python | `@app.register_function` on an annotated function; `arrow=True` passes whole columns |
-| Go | `builder.RegisterFunction(name, args, returns, f)` |
-| Rust | `builder.declare_function(name, args, returns)` and `Functions::with_scalar(name, f)` |
-
-- A name has one signature, and cannot be that of a built-in function.
-- A function must be deterministic: a row is evaluated again when it is retracted or reprocessed.
-- It may be called for rows that CASE, AND or OR discard.
-- An error, a panic, or a result of the wrong type or length fails the application.
-"
+    include_str!("reference.md")
+        .replace("{sections}", &sections())
+        .replace("{units}", &units.concat())
+        .replace("{engine}", &format!("{HEADER}{engine}"))
+        .replace("{aliases}", &taken_aliases.collect::<Vec<_>>().join(", "))
+        .replace("{engine_units}", &engine_units.concat())
 }
 
 #[test]

@@ -211,3 +211,31 @@ fn no_signature(name: &str, args: &[Typed]) -> Error {
         _ => format!("there is no function {}({})", name.trim_start_matches('_'), types.join(", ")),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{SHARED, TABLES, with_jsonb};
+    use std::collections::BTreeSet;
+
+    /// The binder or the grammar defines these, or they are helpers of other definitions.
+    const ELSEWHERE: &str = "!= % * + - / < <= <> = > >= || and case coalesce exact \
+        gen_random_uuid greatest ilike json_delete least not nullif or pairs_to_jsonb position \
+        random similar unnest";
+
+    #[test]
+    fn the_reference_lists_the_functions_of_postgres() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/functions.md");
+        let page = std::fs::read_to_string(path).unwrap().to_lowercase();
+        let lists = page.lines().filter(|line| line.starts_with("from postgresql: "));
+        let listed = lists.flat_map(|line| line.split('`').skip(1).step_by(2)).map(with_jsonb);
+
+        let defined = TABLES.into_iter().flatten().flat_map(|(names, ..)| *names).chain(SHARED);
+        let defined = defined.map(|name| name.trim_start_matches('_').to_owned());
+
+        let is_here = |name: &String| !ELSEWHERE.split(' ').any(|other| other == name);
+        let listed: BTreeSet<_> = listed.filter(is_here).collect();
+        let defined: BTreeSet<_> = defined.filter(is_here).collect();
+        let differing: Vec<_> = listed.symmetric_difference(&defined).collect();
+        assert!(differing.is_empty(), "listed or defined, but not both: {differing:?}");
+    }
+}
