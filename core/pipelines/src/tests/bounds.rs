@@ -165,7 +165,7 @@ fn a_stored_budget_keeps_its_bytes_when_its_statement_is_compiled_again() {
     ];
     let check = |user: &User| {
         for (i, (text, bytes)) in budgets.iter().enumerate() {
-            let plan = user.run(&format!("EXPLAIN q{i}")).to_json().unwrap();
+            let plan = user.run(&format!("EXPLAIN q{i}")).message;
             assert!(plan.contains(&format!("Memory: {bytes} bytes")), "{text}: {plan}");
         }
     };

@@ -47,7 +47,8 @@ fn script(chosen: &[usize], as_views: bool) -> String {
     };
     create[0] += &merged;
     let fill = |text: String, i: usize| text.replace(&format!("${i}"), CHOICES[i][chosen[i]]);
-    (0..CHOICES.len()).fold(SOURCE.to_owned() + &create.concat(), fill)
+    let script = (0..CHOICES.len()).fold(SOURCE.to_owned() + &create.concat(), fill);
+    if as_views { script.replace("CREATE OR REPLACE", "CREATE TEMPORARY") } else { script }
 }
 
 fn insert_rows(user: &User, rng: &mut Rng, day: i64) {

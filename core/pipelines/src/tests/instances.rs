@@ -21,7 +21,7 @@ fn cluster(directories: &[tempfile::TempDir]) -> (Vec<Broker>, User) {
 
 impl User {
     fn group_of(&self, name: &str) -> String {
-        let plan = self.run(&format!("EXPLAIN {name}")).to_json().unwrap();
+        let plan = self.run(&format!("EXPLAIN {name}")).message;
         plan[plan.find(PREFIX).unwrap()..][..PREFIX.len() + 16].to_owned()
     }
 

@@ -33,6 +33,7 @@ use wellhead_broker::ExtendedBroker;
 use wellhead_client::{
     Admin, Consumer, Event, OFFSET_BEGINNING, Producer, ProducerRecord, TopicPartition,
 };
+use wellhead_streams::{Chunk, Format};
 
 type Broker = ExtendedBroker<QueryServer>;
 
@@ -59,7 +60,16 @@ fn until(what: &str, mut holds: impl FnMut() -> bool) {
 }
 
 fn rows(result: &StatementResult) -> Value {
-    serde_json::from_str::<Value>(&result.to_json().unwrap()).unwrap()["rows"].take()
+    json_rows(result.rows.as_slice())
+}
+
+fn json_rows(chunks: &[Chunk]) -> Value {
+    let mut bytes = Vec::new();
+    for chunk in chunks {
+        let mut encoder = Format::Json.encoder(chunk.schema.fields()).unwrap();
+        encoder.encode(&chunk.columns, &mut bytes, &mut Vec::new()).unwrap();
+    }
+    serde_json::Deserializer::from_slice(&bytes).into_iter::<Value>().map(Result::unwrap).collect()
 }
 
 struct User {

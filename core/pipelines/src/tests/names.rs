@@ -1,24 +1,19 @@
-//! Name resolution and parameters, in a client's session and in stored queries.
+//! Name resolution and parameters, on a connection and in stored queries.
 
 use super::*;
 use serde_json::json;
 use wellhead_base::Result;
-use wellhead_session::{Namespace, Parameters, Session, SessionOptions};
-use wellhead_streams::Format;
+use wellhead_session::{Connection, Parameters};
 
 impl User {
-    /// Runs a script in a new session. Returns its rows and warnings.
+    /// Runs a script on a new connection, in the dialect of [`User::run`]. Returns its rows and
+    /// its message.
     pub fn read(&self, script: &str, parameters: &Value) -> Result<(Value, String)> {
-        let names = Namespace::new(&self.properties, TIMEOUT)?;
-        let mut session = Session::new(names, SessionOptions::default());
-        let output = session.query(script, &Parameters::from_json(parameters)?)?;
-        let mut bytes = Vec::new();
-        for chunk in output.chunks {
-            let mut encoder = Format::Json.encoder(chunk.schema.fields())?;
-            encoder.encode(&chunk.columns, &mut bytes, &mut Vec::new())?;
-        }
-        let rows = serde_json::Deserializer::from_slice(&bytes).into_iter::<Value>();
-        Ok((rows.map(|row| row.unwrap()).collect(), output.warnings.join("\n")))
+        let mut connection = Connection::new(&self.properties, TIMEOUT)?;
+        connection.execute("SET dialect = classic", &Parameters::default(), &mut || true)?;
+        let parameters = Parameters::from_json(parameters)?;
+        let output = connection.execute(script, &parameters, &mut || true)?;
+        Ok((json_rows(&output.chunks), output.message))
     }
 
     #[track_caller]
@@ -48,9 +43,12 @@ fn a_declaration_hides_the_catalog_which_hides_a_topic() {
     assert_eq!(user.select("SELECT * FROM v"), json!([{ "x": 3 }]));
     assert!(describe("DESCRIBE t").contains("the cluster's catalog"));
 
-    assert_eq!(user.select("CREATE STREAM t (c int); SELECT * FROM t"), json!([{ "c": 3 }]));
-    assert!(describe("CREATE STREAM t (c int); DESCRIBE t").contains("declared"));
-    let hidden = user.read("CREATE STREAM t (b float); SELECT * FROM v", &Value::Null);
+    assert_eq!(
+        user.select("CREATE TEMPORARY STREAM t (c int); SELECT * FROM t"),
+        json!([{ "c": 3 }])
+    );
+    assert!(describe("CREATE TEMPORARY STREAM t (c int); DESCRIBE t").contains("declared"));
+    let hidden = user.read("CREATE TEMPORARY STREAM t (b float); SELECT * FROM v", &Value::Null);
     assert!(hidden.unwrap_err().message().contains("your own t hides"));
 
     user.run(&format!("{ORDERS} {TOTALS}"));

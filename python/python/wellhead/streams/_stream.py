@@ -476,9 +476,8 @@ class Stream(_Rows):
 
 class _Kept(_Rows):
     """What can be asked for its rows while the program runs, by its methods or as a table of
-    another engine: it speaks Arrow, so that
-    `duckdb.sql("SELECT ... FROM totals")`, `polars.DataFrame(totals)` and `wellhead.sql("...",
-    totals=totals)` read it.
+    another engine: it speaks Arrow, so that `duckdb.sql("SELECT ... FROM totals")` and
+    `polars.DataFrame(totals)` read it.
 
     A query sees what has been processed so far, committed or not. Each process contributes a
     snapshot between two batches, and pauses meanwhile, so read a large table in pages.

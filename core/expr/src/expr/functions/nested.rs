@@ -111,7 +111,7 @@ pub(super) const TABLE: &[Function] = &[
         &["list_element", "element_at"],
         (2, 2),
         "list_get(list, n): the element at index n of a list or JSON array, or a map's value \
-         for the key n; also written list[n]",
+         for the key n",
         list_get,
     ),
     row(

@@ -55,6 +55,17 @@ fn code_list<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
     items.into_iter().map(|item| format!("`{item}`")).collect::<Vec<_>>().join(", ")
 }
 
+fn wrapped(paragraph: &str) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    for word in paragraph.split(' ') {
+        match lines.last_mut() {
+            Some(line) if line.len() + word.len() < 100 => write!(line, " {word}").unwrap(),
+            _ => lines.push(word.to_owned()),
+        }
+    }
+    lines.join("\n")
+}
+
 /// Symbolic aliases are for the builder APIs, and not all of them are SQL operators.
 fn aliases(function: &Function) -> impl Iterator<Item = &'static str> {
     function.aliases.iter().copied().filter(|alias| alias.starts_with(char::is_alphabetic))
@@ -70,7 +81,8 @@ fn sections() -> String {
     for ((heading, tables), names) in TABLES.into_iter().zip(POSTGRES) {
         writeln!(text, "\n## {heading}").unwrap();
         if !names.is_empty() {
-            writeln!(text, "\nFrom PostgreSQL: {}.", code_list(names.split_whitespace())).unwrap();
+            let list = format!("From PostgreSQL: {}.", code_list(names.split_whitespace()));
+            writeln!(text, "\n{}", wrapped(&list)).unwrap();
         }
 
         let additions = tables.iter().copied().flatten().filter(|function| is_addition(function));
@@ -106,7 +118,7 @@ fn render() -> String {
         .replace("{sections}", &sections())
         .replace("{units}", &units.concat())
         .replace("{engine}", &format!("{HEADER}{engine}"))
-        .replace("{aliases}", &taken_aliases.collect::<Vec<_>>().join(", "))
+        .replace("{aliases}", &wrapped(&taken_aliases.collect::<Vec<_>>().join(", ")))
         .replace("{engine_units}", &engine_units.concat())
 }
 

@@ -55,7 +55,7 @@ pub(super) const TABLE: &[Function] = &[
         "to_timestamp_millis",
         &[],
         (1, 1),
-        "to_timestamp_millis(text or milliseconds): the same as to_timestamp",
+        "to_timestamp_millis(text or milliseconds): converts to a timestamp; text is ISO 8601",
         |a| {
             a.cast(0, &Type::Timestamp)?;
             Ok(BoundCall::Done(a.list.swap_remove(0)))

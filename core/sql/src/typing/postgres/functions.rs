@@ -226,8 +226,8 @@ mod tests {
     fn the_reference_lists_the_functions_of_postgres() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/functions.md");
         let page = std::fs::read_to_string(path).unwrap().to_lowercase();
-        let lists = page.lines().filter(|line| line.starts_with("from postgresql: "));
-        let listed = lists.flat_map(|line| line.split('`').skip(1).step_by(2)).map(with_jsonb);
+        let lists = page.split("\n\n").filter(|text| text.starts_with("from postgresql: "));
+        let listed = lists.flat_map(|text| text.split('`').skip(1).step_by(2)).map(with_jsonb);
 
         let defined = TABLES.into_iter().flatten().flat_map(|(names, ..)| *names).chain(SHARED);
         let defined = defined.map(|name| name.trim_start_matches('_').to_owned());
