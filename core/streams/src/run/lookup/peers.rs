@@ -339,14 +339,13 @@ impl Peer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     #[test]
-    fn an_entry_is_compatible_with_release_0_3() {
-        let released = json!({ "host": "a", "port": 1, "secret": vec![7; 32] });
+    fn an_entry_is_compatible_with_release_0_5() {
+        let tls = json!({ "fingerprint": vec![5; 32], "token": vec![6; 32] });
+        let released = json!({ "host": "a", "port": 1, "tls": tls, "secret": vec![7; 32] });
         let endpoint: Endpoint = serde_json::from_value(released.clone()).unwrap();
-        let mut written = serde_json::to_value(endpoint).unwrap();
-        assert_eq!(written.as_object_mut().unwrap().remove("tls"), Some(Value::Null));
-        assert_eq!(written, released);
+        assert_eq!(serde_json::to_value(endpoint).unwrap(), released);
     }
 }
