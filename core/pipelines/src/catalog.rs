@@ -116,7 +116,7 @@ pub struct Job {
     /// The option `max_ahead`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_ahead_ms: Option<i64>,
-    /// The version of the SQL rules that made the plan, unless it is the first.
+    /// 2 for each query that this release has planned. Only 0.5.0 reads it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rule_version: Option<u32>,
     #[serde(default, skip_serializing_if = "OptimizerVersion::is_default")]

@@ -102,7 +102,7 @@ impl Backend {
     }
 
     pub fn apply_settings(&mut self) {
-        *self.connection.dialect_mut() = Some(self.settings.dialect());
+        *self.connection.dialect_mut() = self.settings.dialect();
         self.connection.options_mut().refuses_unreadable = !self.settings.is_on(ALLOW_INCOMPLETE);
     }
 
@@ -226,7 +226,6 @@ impl Backend {
                 Action::Update(_) => Some("UPDATE"),
                 Action::Create { .. } => Some("SELECT"),
             },
-            Statement::Values { .. } => Some("INSERT 0"),
             _ => None,
         };
         let count = Some(output.row_count.unwrap_or(0));

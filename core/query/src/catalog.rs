@@ -17,20 +17,18 @@ type Tables = HashMap<(String, TableOptions), Table>;
 pub struct QueryCatalog<'a> {
     pub request: &'a Request<'a>,
     pub warnings: QueryWarnings,
-    pub is_postgres: bool,
     /// The dialect `postgres` has a type for all digits of a time, but a window cannot use it.
     uses_microseconds: bool,
     resolved: Mutex<Tables>,
 }
 
 impl<'a> QueryCatalog<'a> {
-    pub fn new(request: &'a Request<'a>, is_postgres: bool) -> QueryCatalog<'a> {
+    pub fn new(request: &'a Request<'a>) -> QueryCatalog<'a> {
         let mut words = WINDOWS.into_iter().chain(["WITHIN", "ASOF"]);
-        let uses_microseconds = is_postgres && words.all(|word| request.query.mentions(word) == 0);
+        let uses_microseconds = words.all(|word| request.query.mentions(word) == 0);
         QueryCatalog {
             request,
             warnings: QueryWarnings::default(),
-            is_postgres,
             uses_microseconds,
             resolved: Mutex::default(),
         }

@@ -16,18 +16,17 @@ use wellhead_streams::{Field, Schema, Type};
 pub struct Output {
     pub schema: Arc<Schema>,
     pub types: Vec<SqlType>,
-    /// By column.
-    dates_as_text: Vec<bool>,
+    /// As in an export.
+    dates_as_text: bool,
 }
 
 impl Output {
-    pub(crate) fn new(columns: Vec<(String, SqlType)>, dates_as_text: Vec<bool>) -> Result<Output> {
-        let field = |((name, ty), as_text): (&(String, SqlType), &bool)| {
+    pub(crate) fn new(columns: Vec<(String, SqlType)>, dates_as_text: bool) -> Result<Output> {
+        let field = |(name, ty): &(String, SqlType)| {
             let empty = new_empty_array(&ty.physical().arrow());
-            Ok(Field::new(name, printable(&empty, ty, *as_text)?.0))
+            Ok(Field::new(name, printable(&empty, ty, dates_as_text)?.0))
         };
-        let schema =
-            Schema::new(columns.iter().zip(&dates_as_text).map(field).collect::<Result<_>>()?, 0)?;
+        let schema = Schema::new(columns.iter().map(field).collect::<Result<_>>()?, 0)?;
         Ok(Output { schema, types: columns.into_iter().map(|(_, ty)| ty).collect(), dates_as_text })
     }
 
@@ -38,7 +37,7 @@ impl Output {
     /// A batch of the executor as columns of [`Self::schema`].
     pub fn convert(&self, batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
         let convert = |(at, (column, field)): (usize, (_, &Field))| {
-            printable(column, &self.types[at], self.dates_as_text[at])
+            printable(column, &self.types[at], self.dates_as_text)
                 .map(|(_, column)| column)
                 .map_err(|e| {
                     Error::invalid_arg(format!("column \"{}\": {}", field.name, e.message()))

@@ -19,7 +19,6 @@ impl Topics {
     pub fn with_captured_columns<'a>(
         &self,
         statement: &'a Statement,
-        is_postgres: bool,
     ) -> Result<Cow<'a, Statement>> {
         let (Statement::Create { kind, name, if_not_exists, with, .. }, true) =
             (statement.body(), statement.infers_columns())
@@ -35,14 +34,14 @@ impl Topics {
             kind: *kind,
             name: name.clone(),
             if_not_exists: *if_not_exists,
-            columns: self.captured_columns(topic, *kind, is_postgres)?,
+            columns: self.captured_columns(topic, *kind)?,
             with: with.clone(),
         };
         let replaces = matches!(statement, Statement::Replace(_));
         Ok(Cow::Owned(if replaces { Statement::Replace(Box::new(create)) } else { create }))
     }
 
-    fn captured_columns(&self, topic: &str, kind: Kind, is_postgres: bool) -> Result<Vec<Column>> {
+    fn captured_columns(&self, topic: &str, kind: Kind) -> Result<Vec<Column>> {
         let refused = |why: &str| {
             Error::invalid_arg(format!(
                 "cannot infer the columns from the topic {topic}: {why}. List them in parentheses \
@@ -54,10 +53,10 @@ impl Topics {
         let mut table = CapturedTable::default();
         sample::observe(self, &found, SAMPLE_BYTES, &mut |records| table.observe(records))?;
 
-        let columns = table.columns(kind != Kind::Stream, is_postgres).map_err(refused)?;
+        let columns = table.columns(kind != Kind::Stream).map_err(refused)?;
         let column = |(name, ty, key)| {
-            // As in a declaration of the dialect `postgres` with this format.
-            let is_instant = is_postgres && ty == SqlType::Timestamp;
+            // As in a declaration with this format.
+            let is_instant = ty == SqlType::Timestamp;
             Column { name, ty, key, is_instant }
         };
         Ok(columns.into_iter().map(column).collect())

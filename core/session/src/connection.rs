@@ -24,9 +24,9 @@ use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{Admin, EventStore};
+use wellhead_sql::Postgres;
 use wellhead_sql::parse::{self, Grammar};
 use wellhead_sql::syntax::{Action, NewRows, Parsed, Show, Statement};
-use wellhead_sql::{Postgres, clause_of};
 use wellhead_streams::expr::{Bound, col};
 use wellhead_streams::logical::SqlType;
 use wellhead_streams::sql::Catalog;
@@ -46,8 +46,7 @@ pub struct Connection {
     /// By table: the count of changes that its rows were last known to include.
     current_tables: HashMap<String, u64>,
     lookups: PreparedLookups,
-    /// None after `SET dialect = classic`.
-    dialect: Option<Postgres>,
+    dialect: Postgres,
     /// Counts the statements that have changed its [`Settings`].
     revision: u64,
     stores: KeyedStores,
@@ -58,7 +57,7 @@ pub struct Connection {
 pub struct Settings {
     /// It is higher in the later settings of a connection.
     pub revision: u64,
-    dialect: Option<Postgres>,
+    dialect: Postgres,
     declared: Catalog,
 }
 
@@ -77,7 +76,7 @@ impl Connection {
     }
 
     pub fn with_options(names: Namespace, options: SessionOptions) -> Connection {
-        let (session, dialect) = (Session::new(names, options), Some(Postgres::default()));
+        let (session, dialect) = (Session::new(names, options), Postgres::default());
         let (current_tables, lookups, revision, stores) = Default::default();
         Connection { session, current_tables, lookups, dialect, revision, stores }
     }
@@ -102,12 +101,12 @@ impl Connection {
     }
 
     pub fn parse(&self, script: &str) -> Result<Vec<Parsed>> {
-        parse::parse_connection_script(script, self.dialect.as_ref())
+        parse::parse_connection_script(script, &self.dialect)
     }
 
     /// A text with the same meaning for any reader.
     pub fn with_dialect(&self, script: &str) -> String {
-        script.to_owned() + &clause_of(self.dialect.as_ref())
+        script.to_owned() + &self.dialect.clause()
     }
 
     /// Runs the statements of a script until one fails. The result has the rows or the row count
@@ -314,9 +313,7 @@ impl Connection {
         let (lookup, changes) = (key_lookup(parsed), CHANGES.load(SeqCst));
         if let Some(found) = lookup.as_ref().and_then(|l| self.current_lookup(l, timeout)) {
             return self.session.deliver(found, sink);
-        } else if self.dialect.is_some()
-            && matches!(parsed.statement, Statement::Show(Show::Tables))
-        {
+        } else if matches!(parsed.statement, Statement::Show(Show::Tables)) {
             return sink.listing(["name", "what"], information_schema::tables(self.names())?);
         }
 
@@ -334,9 +331,9 @@ impl Connection {
             self.current_tables.insert(lookup.table, changes);
             return self.session.deliver(found, sink);
         }
-        if let (Some(_), Statement::Describe(name)) = (&self.dialect, &parsed.statement) {
+        if let Statement::Describe(name) = &parsed.statement {
             sink.warnings(scope.warnings.iter().cloned().chain(scope.provenance(name)).collect());
-            // The types of an undeclared topic depend on the dialect of the query that reads it.
+            // An undeclared topic has the types with which a query reads it.
             let select = self.parse(&format!("DESCRIBE SELECT * FROM {}", parse::quoted(name)))?;
             let catalog = self.session.resolve(&select[0])?.catalog;
             let columns = information_schema::describe(&catalog, name);
@@ -348,12 +345,12 @@ impl Connection {
 
     #[doc(hidden)]
     pub fn is_in_utc(&self) -> bool {
-        self.dialect.as_ref().is_none_or(Postgres::is_utc)
+        self.dialect.is_utc()
     }
 
-    /// What SET has chosen. None is the dialect `classic`.
+    /// What SET has chosen.
     #[doc(hidden)]
-    pub fn dialect_mut(&mut self) -> &mut Option<Postgres> {
+    pub fn dialect_mut(&mut self) -> &mut Postgres {
         &mut self.dialect
     }
 
@@ -400,10 +397,7 @@ impl Connection {
                 self.revision += 1;
                 Ok(Output::default())
             }
-            Statement::Temporary(create) => {
-                let is_postgres = self.dialect.is_some();
-                self.names_mut().declare(create, is_postgres).map_err(positioned)
-            }
+            Statement::Temporary(create) => self.names_mut().declare(create).map_err(positioned),
             Statement::Drop { kind, name, delete_topic, .. }
             | Statement::DropWithData { kind, name, delete_topic, .. }
                 if names.is_temporary(name) =>
@@ -416,9 +410,7 @@ impl Connection {
                 execution.run().map_err(positioned)
             }
             read if read.is_read() => self.collect(parsed, keep_waiting),
-            stored => {
-                Ok(of_change(stored, names.execute_stored(script, at, names.topics.timeout)?))
-            }
+            _ => Ok(of_change(names.execute_stored(script, at, names.topics.timeout)?)),
         }
     }
 
@@ -457,9 +449,7 @@ fn check_all_end(script: &[Parsed]) -> Result<()> {
 
 fn one_change(statements: Vec<Parsed>) -> Result<Parsed> {
     match <[Parsed; 1]>::try_from(statements) {
-        Ok([one @ Parsed { statement: Statement::Values { .. } | Statement::Change(_), .. }]) => {
-            Ok(one)
-        }
+        Ok([one @ Parsed { statement: Statement::Change(_), .. }]) => Ok(one),
         _ => Err(Error::invalid_arg(
             "only one INSERT, UPDATE or DELETE can take many sets of parameters",
         )),
@@ -469,31 +459,26 @@ fn one_change(statements: Vec<Parsed>) -> Result<Parsed> {
 /// Adds the rows of INSERT ... VALUES to those of the first. Returns a statement that differs
 /// in more than its rows.
 fn merge_rows(first: &mut Parsed, mut next: Parsed) -> Option<Parsed> {
-    match (&mut first.statement, &mut next.statement) {
-        (Statement::Values { rows, .. }, Statement::Values { rows: more, .. }) => rows.append(more),
-        (Statement::Change(first), Statement::Change(change)) => {
-            match (&mut first.action, &mut change.action) {
-                (
-                    Action::Insert { rows: NewRows::Values(rows), on_conflict, .. },
-                    Action::Insert { rows: NewRows::Values(more), on_conflict: other, .. },
-                ) if on_conflict == other => rows.append(more),
-                _ => return Some(next),
-            }
-        }
+    let (Statement::Change(first), Statement::Change(change)) =
+        (&mut first.statement, &mut next.statement)
+    else {
+        return Some(next);
+    };
+    match (&mut first.action, &mut change.action) {
+        (
+            Action::Insert { rows: NewRows::Values(rows), on_conflict, .. },
+            Action::Insert { rows: NewRows::Values(more), on_conflict: other, .. },
+        ) if on_conflict == other => rows.append(more),
         _ => return Some(next),
     }
     None
 }
 
-fn of_change(statement: &Statement, result: StatementResult) -> Output {
+fn of_change(result: StatementResult) -> Output {
     let StatementResult { message, is_notable, .. } = result;
     let warnings = message.lines().filter_map(warning_of).map(str::to_owned).collect();
     let lines: Vec<_> = message.lines().filter(|line| warning_of(line).is_none()).collect();
-    let row_count = match statement {
-        Statement::Values { rows, .. } => Some(rows.len() as u64),
-        _ => None,
-    };
-    Output { message: lines.join("\n"), warnings, row_count, is_notable, ..Output::default() }
+    Output { message: lines.join("\n"), warnings, is_notable, ..Output::default() }
 }
 
 fn followed_by(earlier: Output, last: Output) -> Output {

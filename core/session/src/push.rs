@@ -36,7 +36,6 @@ impl PushQuery {
         let (mut select, mut catalog) = (select.clone(), catalog.clone());
         let limit = select.annotations.row_limit.take();
         let remaining = limit.and_then(|n| n.try_into().ok()).unwrap_or(usize::MAX);
-        catalog.plan_once();
         let Executed { plan, result, warnings } =
             execute(&mut catalog, &Statement::Select(select))?;
         let QueryResult::Query(node) = result else {

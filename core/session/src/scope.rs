@@ -8,7 +8,7 @@ use wellhead_base::ids::topic_name_valid;
 use wellhead_base::props::nearest;
 use wellhead_base::{Error, Result};
 use wellhead_sql::syntax::{Statement, option};
-use wellhead_sql::{is_postgres, parse_query};
+use wellhead_sql::{is_postgres, parse_definition};
 use wellhead_streams::Scalar;
 use wellhead_streams::plan::Source;
 use wellhead_streams::sql::{Catalog, Position, names};
@@ -71,14 +71,13 @@ impl<'a> Resolver<'a> {
 
     pub fn resolve(mut self, statement: &Statement) -> Result<Scope> {
         self.usage.is_continuous = !matches!(statement, Statement::OneOff { .. });
-        self.usage.is_postgres =
-            statement.query().is_some_and(|q| q.annotations.postgres.is_some());
+        self.usage.reads_microseconds = statement.query().is_some();
         let mut pending = VecDeque::from(match statement {
             Statement::Describe(name) => vec![(name.clone(), Position::default())],
             _ => inputs(statement),
         });
         // Rows are never written by a guessed schema.
-        if let Statement::Insert { into, .. } | Statement::Values { into, .. } = statement {
+        if let Statement::Insert { into, .. } = statement {
             self.add_defined(into)?;
         }
         let (mut seen, mut undeclared) = (BTreeSet::new(), Vec::new());
@@ -94,8 +93,8 @@ impl<'a> Resolver<'a> {
             } else if let Some(view) = self.scope.catalog.definition_of(&name).filter(|d| d.is_view)
             {
                 self.usage.add(view.text);
-                self.usage.is_postgres |= is_postgres(view.text);
-                for input in parse_query(view.text)?.relations.into_iter().map(|r| r.name) {
+                self.usage.reads_microseconds |= is_postgres(view.text);
+                for input in parse_definition(view.text)?.relations.into_iter().map(|r| r.name) {
                     self.check_not_hidden(&name, &input).map_err(|e| position.annotate(&e))?;
                     pending.push_back((input, position));
                 }

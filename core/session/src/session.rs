@@ -86,8 +86,7 @@ impl Session {
         sink.warnings(scope.warnings.clone());
         let outcome = match &parsed.statement {
             Statement::OneOff { query, describes } => {
-                let is_postgres = query.annotations.postgres.is_some();
-                self.one_off(&one_off_query(query, *describes)?, is_postgres, scope, sink)
+                self.one_off(&one_off_query(query, *describes)?, scope, sink)
             }
             Statement::Select(query) => self.push(query, scope, sink),
             local @ (Statement::Explain(_) | Statement::Describe(_)) => {
@@ -128,11 +127,10 @@ impl Session {
         sink.listing(["name", "what"], all)
     }
 
-    /// With `is_postgres`, a value that cannot be computed fails the query.
+    /// A value that cannot be computed fails the query.
     fn one_off(
         &mut self,
         query: &OneOffQuery,
-        is_postgres: bool,
         scope: &Scope,
         sink: &mut dyn RowSink,
     ) -> Result<()> {
@@ -147,9 +145,7 @@ impl Session {
         let (schema, types) = (result.schema(), result.types());
         if query.describes {
             let names = schema.fields().iter().map(|field| field.name.clone());
-            let type_name = |ty: &SqlType| {
-                if is_postgres { described_type(&ty.clone().into()) } else { ty.to_string() }
-            };
+            let type_name = |ty: &SqlType| described_type(&ty.clone().into());
             let rows = names.zip(types.iter().map(type_name));
             return sink.listing(["column", "type"], rows.collect());
         }
@@ -157,7 +153,7 @@ impl Session {
         sink.rows(&printable(Chunk::empty(&schema), &types, keeps_physical)?)?;
         while sink.wants_more() {
             let next = result.next(&mut || sink.wants_more())?;
-            if let Some(why) = result.failure().filter(|_| is_postgres) {
+            if let Some(why) = result.failure() {
                 return Err(Error::invalid_arg(why));
             }
             if let Some(why) = refuses_unreadable.then(|| result.unreadable()).flatten() {

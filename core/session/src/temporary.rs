@@ -15,8 +15,8 @@ use wellhead_streams_sql::{execute, inputs};
 
 impl Namespace {
     /// Executes the CREATE inside a CREATE TEMPORARY. After an error, nothing has changed.
-    pub(crate) fn declare(&mut self, create: &Statement, is_postgres: bool) -> Result<Output> {
-        let create = &*self.topics.with_captured_columns(create, is_postgres)?;
+    pub(crate) fn declare(&mut self, create: &Statement) -> Result<Output> {
+        let create = &*self.topics.with_captured_columns(create)?;
         let Scope { mut catalog, relations, .. } = self.resolve(create, &|_| false)?.complete()?;
         let message = confirmation(execute(&mut catalog, create)?.result);
 
@@ -79,7 +79,6 @@ impl Namespace {
             Statement::Change(change) => names.push(change.table.clone()),
             Statement::CreateSink(sink) => names.push(sink.from.clone()),
             Statement::Insert { into: name, .. }
-            | Statement::Values { into: name, .. }
             | Statement::AddColumn { table: name, .. }
             | Statement::AlterOwner { name, .. } => names.push(name.clone()),
             _ => {}

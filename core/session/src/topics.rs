@@ -36,8 +36,8 @@ pub struct Topics {
 #[derive(Default)]
 pub struct Usage {
     pub is_continuous: bool,
-    /// The statement, or a view that it reads, is in the dialect `postgres`.
-    pub is_postgres: bool,
+    /// A query does. A sink keeps the milliseconds that its destination has been given.
+    pub reads_microseconds: bool,
     /// A continuous join, and a table that a query writes, depend on the key columns of a table.
     pub needs_key_columns: bool,
     /// It has `*`, or needs no select list.
@@ -243,12 +243,12 @@ impl Discovered {
         self.has_outliers = self.schema.narrow();
     }
 
-    /// The dialect `postgres` reads all digits of a time, unless a window needs it as event time.
+    /// A query reads all digits of a time, unless a window needs it as event time.
     pub fn use_microseconds(&mut self, usage: &Usage) {
         let is_windowed = |name: &str| {
             usage.window_arguments.iter().any(|other| other.eq_ignore_ascii_case(name))
         };
-        if usage.is_postgres {
+        if usage.reads_microseconds {
             self.schema.use_microseconds(&is_windowed);
         }
     }

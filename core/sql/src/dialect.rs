@@ -1,8 +1,10 @@
-//! The dialect `postgres`, and the clause by which a text selects it.
+//! The settings of a statement, and the clause that records them in its stored text.
 //!
-//! A text that ends with `USING DIALECT postgres [TIME ZONE 'name']` has that dialect, and any
-//! other the classic one. A connection appends the clause, so a stored statement or view records
-//! its dialect and zone, positions in errors stay valid, and an earlier release refuses it.
+//! The parser ends each text that it keeps with `USING DIALECT postgres [TIME ZONE 'name']`, so
+//! positions in errors stay valid. A stored text without that clause is from release 0.5.0 or
+//! earlier, and has the classic dialect. Nobody can write that any more: only
+//! [`crate::parse::parse_stored`] and [`crate::parse_definition`] read it. Of its queries, only plain
+//! views and computed columns are still bound, because they have no stored plan.
 
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 use std::sync::Arc;
@@ -79,12 +81,7 @@ impl Postgres {
     }
 }
 
-/// The clause of a dialect. The classic one has none.
-pub fn clause_of(dialect: Option<&Postgres>) -> String {
-    dialect.map_or_default(Postgres::clause)
-}
-
-/// Whether a text ends with the clause of this dialect.
+/// Whether a stored text ends with the clause. Otherwise it is classic.
 pub fn is_postgres(text: &str) -> bool {
     let tokens = wellhead_expr::expr::text::tokenize(text);
     tokens.is_ok_and(|mut tokens| Postgres::take(&mut tokens).is_ok_and(|found| found.is_some()))

@@ -21,8 +21,8 @@ pub use bind::{
     in_definition,
 };
 pub use catalog::{Catalog, FunctionKind, Relation, RelationKind};
-pub use dialect::{Postgres, clause_of, is_postgres};
-pub use parse::parse_query;
+pub use dialect::{Postgres, is_postgres};
+pub use parse::{parse_definition, parse_query};
 pub use stack::with_large_stack;
 pub use wellhead_expr::logical::SqlType;
 pub use wellhead_expr::sql::Position;

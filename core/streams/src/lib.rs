@@ -55,8 +55,8 @@ pub mod plan {
 pub mod sql {
     pub use wellhead_streams_sql::{
         BoundedPlan, Catalog, Definition, EncodedRecord, Entry, Kind, OneOffQuery, Options,
-        Position, QueryResult, SYNONYMS, Session, Show, WINDOWS, encode_rows, is_complete, memory,
-        names, offset, run_json, table_position,
+        Position, QueryResult, SYNONYMS, Session, Show, WINDOWS, is_complete, memory, names,
+        offset, run_json, table_position,
     };
 }
 

@@ -3,7 +3,6 @@
 //! The caller owns the plan, which may come from a builder in any language. A topic becomes a
 //! source node when a query first reads it, and an identical existing source is reused.
 
-mod basic;
 mod bounded;
 mod clock;
 mod columns;
@@ -35,7 +34,6 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_sql::parse::quoted;
-use wellhead_sql::rules::RuleVersion;
 use wellhead_sql::syntax::Statement;
 
 /// A serializable catalog entry for a stream or table: a plan node, a topic, or both.
@@ -97,11 +95,11 @@ pub struct Catalog {
     last_select_list: Option<Vec<String>>,
     /// Those of the current statement.
     pub(super) warnings: Vec<String>,
-    pub(super) rule_version: RuleVersion,
     /// That of the current statement.
     pub(super) optimizer: backend::OptimizerVersion,
     allows_clock_filters: bool,
-    pub(super) plans_once: bool,
+    /// Its statements are those of a program.
+    pub(super) is_application: bool,
     /// The options of a query that the front end has taken from its statement.
     query_options: &'static [&'static str],
     /// The user-defined scalar functions.
@@ -246,23 +244,10 @@ impl Catalog {
         }
     }
 
-    /// Declares that plans are stored, so that no state depends on what an earlier release made of
-    /// the same text.
-    #[doc(hidden)]
-    pub fn plan_once(&mut self) {
-        self.plans_once = true;
-    }
-
     /// Lists these options too in the error for an unknown option of a query.
     #[doc(hidden)]
     pub fn set_query_options(&mut self, names: &'static [&'static str]) {
         self.query_options = names;
-    }
-
-    /// The version of the rules that planned the last query.
-    #[doc(hidden)]
-    pub fn rule_version(&self) -> u32 {
-        self.rule_version as u32
     }
 
     /// Adds the plan's source topics under their topic names.

@@ -52,7 +52,7 @@ pub use one_off::{OneOffQuery, WINDOWS, one_off_query};
 pub(crate) use session::run;
 pub use session::{Session, run_json};
 pub use statement::{declared_history_ms, inputs};
-pub use values::{EncodedRecord, encode_rows};
+pub use values::EncodedRecord;
 pub use wellhead_expr::sql::Position;
 #[doc(hidden)]
 pub use wellhead_expr::sql::names;
@@ -68,9 +68,9 @@ pub use {
 
 use crate::format::Format;
 use crate::types::{Schema, Type};
-use wellhead_expr::{chunk, expr, types};
 #[cfg(test)]
 use wellhead_expr::{chunk::Chunk, types::Field};
+use wellhead_expr::{expr, types};
 use wellhead_formats::{format, registry};
 use wellhead_streams_plan as plan;
 

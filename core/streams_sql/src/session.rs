@@ -56,6 +56,7 @@ impl Session {
 
 pub(crate) fn run(catalog: &mut Catalog, plan: &mut Plan, text: &str) -> Result<Vec<QueryResult>> {
     let _declared = udf::declare(&catalog.functions);
+    catalog.is_application = true;
     parse_script(text, Grammar::Application)?
         .iter()
         .map(|s| catalog.execute_logged(plan, &s.statement).map_err(|e| s.position.annotate(&e)))

@@ -4,7 +4,7 @@ use crate::expr::Scalar;
 use crate::options::OptionReader;
 use crate::{Options, Position};
 use wellhead_base::{Error, Result};
-use wellhead_sql::parse::{parse_query, quoted};
+use wellhead_sql::parse::{parse_definition, parse_query, quoted};
 use wellhead_sql::syntax::{Query, Statement, option};
 
 /// The streams, tables, views and files that its query names, as they are written.
@@ -39,7 +39,7 @@ pub(crate) fn view_text(with: &Options) -> Option<&str> {
 }
 
 pub(crate) fn names_in(text: &str) -> Vec<String> {
-    parse_query(text).into_iter().flat_map(|query| query.relations).map(|r| r.name).collect()
+    parse_definition(text).into_iter().flat_map(|query| query.relations).map(|r| r.name).collect()
 }
 
 pub(crate) fn reject_limit(q: &Query) -> Result<()> {

@@ -1,22 +1,18 @@
-//! Encodes the rows of `INSERT INTO ... VALUES` as records.
+//! Encodes the rows of INSERT, UPDATE and DELETE as records.
 //!
 //! Each row must read back unchanged under the stream's or table's own definition. Otherwise the
 //! statement fails.
 
-use super::{Entry, names};
-use crate::chunk::{Chunk, kernel};
-use crate::expr::{Bound, Expr, Scalar};
+use super::Entry;
+use crate::expr::Expr;
 use crate::format::Format;
-use crate::logical_types::{LogicalTypes, type_of};
 use crate::plan::{self, SourceKind};
 use crate::types::{Field, Schema, Type};
 use arrow_array::{
-    Array, ArrayRef, cast::AsArray, new_null_array, types::Int64Type,
-    types::TimestampMillisecondType,
+    Array, ArrayRef, cast::AsArray, types::Int64Type, types::TimestampMillisecondType,
 };
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
-use wellhead_expr::failures::FailureScope;
 use wellhead_sql::SqlType;
 use wellhead_sql::typing::{self, Typed};
 
@@ -26,46 +22,6 @@ pub struct EncodedRecord {
     pub key: Option<Vec<u8>>,
     pub value: Option<Vec<u8>>,
     pub timestamp: Option<i64>,
-}
-
-/// Encodes literal rows for a stream or table. Omitted columns are null.
-pub fn encode_rows(
-    entry: &Entry,
-    schema: &Arc<Schema>,
-    columns: Option<&[String]>,
-    rows: &[Vec<Expr>],
-) -> Result<Vec<EncodedRecord>> {
-    encode(entry, schema, &LogicalTypes::new(), columns, rows)
-}
-
-pub(super) fn encode(
-    entry: &Entry,
-    schema: &Arc<Schema>,
-    types: &LogicalTypes,
-    columns: Option<&[String]>,
-    rows: &[Vec<Expr>],
-) -> Result<Vec<EncodedRecord>> {
-    sink_of(entry)?;
-    let at: Vec<usize> = match columns {
-        None => (0..schema.len()).collect(),
-        Some(all) => all.iter().map(|n| column(schema, n)).collect::<Result<_>>()?,
-    };
-    if let Some((n, row)) = rows.iter().enumerate().find(|(_, r)| r.len() != at.len()) {
-        return Err(Error::invalid_arg(format!(
-            "{} has {} columns, and row {} has {} values",
-            entry.name,
-            at.len(),
-            n + 1,
-            row.len()
-        )));
-    }
-    let cells = cells(schema, types, &at, rows)?;
-
-    // A column list with only the key deletes it, unless the table has no other column.
-    let deletes = is_table(entry)
-        && schema.key_len() < schema.len()
-        && at.iter().all(|i| *i < schema.key_len());
-    encode_cells(entry, schema, &cells, RecordForm { deletes, repeats_key: false })
 }
 
 fn sink_of(entry: &Entry) -> Result<&plan::Sink> {
@@ -159,14 +115,6 @@ pub(super) fn encode_cells(
     Ok(written)
 }
 
-fn column(schema: &Schema, name: &str) -> Result<usize> {
-    match names::find(name, schema.fields().iter().map(|f| f.name.as_str())) {
-        Some(at) => Ok(at),
-        None => schema.find(name),
-    }
-}
-
-/// Converts a value for a column of dates, times or intervals. A number is milliseconds.
 pub(super) fn to_temporal(e: &Expr, from: &Type, to: &SqlType) -> Result<Option<Expr>> {
     let from =
         if *from == Type::Int && *to != SqlType::Date { SqlType::Duration } else { from.into() };
@@ -174,59 +122,6 @@ pub(super) fn to_temporal(e: &Expr, from: &Type, to: &SqlType) -> Result<Option<
         matches!(to, SqlType::Date | SqlType::Time | SqlType::Duration | SqlType::Interval)
             || matches!(to, SqlType::PgTimestamp | SqlType::PgTimestampTz | SqlType::PgInterval);
     applies.then(|| Ok(typing::cast(Typed::new(e.clone(), from), to)?.expr)).transpose()
-}
-
-/// The values as columns.
-fn cells(
-    schema: &Arc<Schema>,
-    types: &LogicalTypes,
-    at: &[usize],
-    rows: &[Vec<Expr>],
-) -> Result<Vec<ArrayRef>> {
-    let nothing = Schema::new(Vec::new(), 0)?;
-    let one = Chunk::new(nothing.clone(), Vec::new(), vec![0]);
-
-    let cell = |f: &Field, e: &Expr| -> Result<ArrayRef> {
-        if *e == Expr::Lit(Scalar::Null) {
-            return Ok(new_null_array(&f.ty.arrow(), 1));
-        }
-        if let (Type::Decimal { .. }, Expr::Lit(Scalar::Float(x))) = (&f.ty, e)
-            && wellhead_expr::Decimal::from_exact_float(*x).is_none()
-        {
-            return Err(Error::invalid_arg(format!(
-                "{x} has too many digits for a numeric literal in column {}, which is {}: \
-                 write it as a string, '...'",
-                f.name, f.ty
-            )));
-        }
-
-        let (failures, to) = (FailureScope::enter(), type_of(types, f));
-        let given = Bound::new(e, &nothing)?;
-        let is_null = given.eval(&one)?.is_null(0);
-        let converted =
-            to_temporal(e, given.ty(), &to)?.unwrap_or_else(|| e.clone().cast(f.ty.clone()));
-        let value = Bound::new(&converted, &nothing)?.eval(&one)?;
-        if (value.is_null(0) && !is_null) || !failures.take().is_empty() {
-            return Err(Error::invalid_arg(format!(
-                "{e} is not a valid value for the column {}, which is {to}",
-                f.name
-            )));
-        }
-        Ok(value)
-    };
-
-    let column = |(i, f): (usize, &Field)| -> Result<ArrayRef> {
-        let Some(index) = at.iter().position(|a| *a == i) else {
-            return Ok(new_null_array(&f.ty.arrow(), rows.len()));
-        };
-        let parts = rows.iter().map(|r| cell(f, &r[index])).collect::<Result<Vec<_>>>()?;
-        if parts.is_empty() {
-            return Ok(new_null_array(&f.ty.arrow(), 0));
-        }
-        arrow_select::concat::concat(&parts.iter().map(|p| &**p).collect::<Vec<_>>())
-            .map_err(kernel)
-    };
-    schema.fields().iter().enumerate().map(column).collect()
 }
 
 /// Decodes the records as the source would, and fails if a value changed.

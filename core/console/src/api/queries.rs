@@ -43,8 +43,8 @@ fn control(request: &Request<'_>, verb: &str) -> Result<Value> {
     }
 
     let statement = format!("{verb} QUERY {}", quoted(&request.args::<Args>()?.name));
-    let mut results = request.session.names.client.execute(&statement, CONTROL_TIMEOUT)?;
-    Ok(json!({ "message": results.pop().map(|result| result.message) }))
+    let result = request.session.names.client.execute(&statement, CONTROL_TIMEOUT)?;
+    Ok(json!({ "message": result.message }))
 }
 
 /// The names of the user's stored queries by group id, if one of these topics or groups needs them.

@@ -30,7 +30,7 @@ impl Script {
     ) -> Result<()> {
         let parameters = Parameters::from_json(&self.params)?.for_connection();
         let outcome = parameters.apply(&self.sql, |text| {
-            let mut statements = parse_connection_script(text, Some(&Postgres::default()))?;
+            let mut statements = parse_connection_script(text, &Postgres::default())?;
             statements.retain(|parsed| !matches!(parsed.statement, Statement::Set(_)));
             sandbox::check_script(&statements)?;
             run(&statements)

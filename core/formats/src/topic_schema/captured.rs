@@ -39,11 +39,7 @@ impl CapturedTable {
 
     /// Each column's name and type, and whether it is part of the key. A stream has no key columns.
     /// An error says what the topic lacks.
-    pub fn columns(
-        &self,
-        is_table: bool,
-        is_postgres: bool,
-    ) -> Result<Vec<(String, SqlType, bool)>, &'static str> {
+    pub fn columns(&self, is_table: bool) -> Result<Vec<(String, SqlType, bool)>, &'static str> {
         let event = self.newest.as_ref().ok_or("it has no change event yet")?;
         let envelope = schema_of(&event.value);
         let after = fields(&envelope).find(|(name, _)| *name == "after");
@@ -61,7 +57,7 @@ impl CapturedTable {
         let is_in = |schema, name| fields(schema).any(|(other, _)| other == name);
         let all = fields(&key).filter(|(name, _)| !is_in(row, *name)).chain(fields(row));
         let columns = all.map(|(name, schema)| {
-            let (ty, is_key) = (type_of(schema, is_postgres), is_in(&key, name));
+            let (ty, is_key) = (type_of(schema), is_in(&key, name));
             let is_finer = matches!(
                 logical_name(schema),
                 "MicroTimestamp" | "NanoTimestamp" | "ZonedTimestamp" | "IsoTimestamp"
@@ -88,16 +84,14 @@ fn logical_name(schema: &Value) -> &str {
     LOGICAL_PACKAGES.iter().find_map(|package| name.strip_prefix(package)).unwrap_or_default()
 }
 
-fn type_of(schema: &Value, is_postgres: bool) -> SqlType {
-    let inner = |schema: &Value| type_of(schema, is_postgres);
+fn type_of(schema: &Value) -> SqlType {
     match (logical_name(schema), schema["type"].as_str().unwrap_or_default()) {
         ("Date" | "IsoDate", _) => SqlType::Date,
         ("Timestamp" | "MicroTimestamp" | "NanoTimestamp", _) => SqlType::Timestamp,
         ("ZonedTimestamp" | "IsoTimestamp", _) => SqlType::Timestamp,
         ("Time" | "MicroTime", _) => SqlType::Time,
-        ("Interval" | "MicroDuration", _) if is_postgres => SqlType::PgInterval,
-        ("Interval" | "MicroDuration", _) => SqlType::Interval,
-        ("Uuid", _) if is_postgres => SqlType::PgUuid,
+        ("Interval" | "MicroDuration", _) => SqlType::PgInterval,
+        ("Uuid", _) => SqlType::PgUuid,
         ("Decimal", _) => decimal(&schema["parameters"]).unwrap_or(SqlType::String),
         ("Json", _) => SqlType::Json,
         ("VariableScaleDecimal" | "NanoTime", _) | (_, "string") => SqlType::String,
@@ -105,12 +99,12 @@ fn type_of(schema: &Value, is_postgres: bool) -> SqlType {
         (_, "int8" | "int16" | "int32" | "int64") => SqlType::Int,
         (_, "float" | "double") => SqlType::Float,
         (_, "bytes") => SqlType::Bytes,
-        (_, "array") => SqlType::List(Box::new(inner(&schema["items"]))),
+        (_, "array") => SqlType::List(Box::new(type_of(&schema["items"]))),
         (_, "map") if schema["keys"]["type"] == "string" => {
-            SqlType::Map(Box::new(SqlType::String), Box::new(inner(&schema["values"])))
+            SqlType::Map(Box::new(SqlType::String), Box::new(type_of(&schema["values"])))
         }
         (_, "struct") if fields(schema).next().is_some() => {
-            SqlType::Struct(fields(schema).map(|(name, f)| (name.to_owned(), inner(f))).collect())
+            SqlType::Struct(fields(schema).map(|(name, f)| (name.to_owned(), type_of(f))).collect())
         }
         _ => SqlType::Json,
     }

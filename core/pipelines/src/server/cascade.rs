@@ -1,15 +1,15 @@
 //! Compiles the dependents of a replaced stream, table or view against its new definition.
 
 use super::checks::check_job;
-use super::compile::{Compiled, Dependent, compile};
+use super::compile::{Compiled, compile};
 use super::replace::is_unchanged;
 use super::session::Session;
 use crate::catalog::{Object, ObjectId, columns_of};
 use crate::protocol::{Execute, Files};
 use std::collections::{BTreeMap, VecDeque};
 use wellhead_base::{Code, Error, Result};
-use wellhead_session::identity::Insert;
 use wellhead_session::parse_script;
+use wellhead_sql::parse::parse_stored;
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams::plan::Source;
 
@@ -73,17 +73,12 @@ impl Cascade<'_> {
     }
 
     fn replaced_by(&self, parsed: &Parsed) -> Option<ObjectId> {
-        let Session { catalog, caller, .. } = self.before;
+        let catalog = &self.before.catalog;
         let name = match &parsed.statement {
             Statement::CreateSink(sink) if sink.replace => sink.name.clone(),
             Statement::CreatePipeline(pipeline) if pipeline.replace => pipeline.name.clone(),
             Statement::Replace(inner) => inner.created_name()?.to_owned(),
             Statement::NamedInsert(query, _) if query.replace => query.name.clone(),
-            insert @ Statement::Insert { .. } => {
-                let (insert, script) = (Insert::of(insert)?, &self.request.inserts);
-                let stored = self.before.inserts();
-                insert.predecessor(&stored, caller.principal(), script).ok()??.to_owned()
-            }
             _ => return None,
         };
         catalog.named(&name).filter(|object| object.member_of.is_none()).map(|object| object.id)
@@ -94,10 +89,29 @@ impl Cascade<'_> {
         if !self.has_redefined_input(old) {
             return Ok(old.clone());
         }
-        match parse_script(&old.statement)?.pop() {
-            Some(statement) => self.compile(old, &statement, &Files::new(), false),
-            None => Ok(old.clone()),
+        if !old.has_classic_query() {
+            return self.compile(old, &parse_stored(&old.statement)?, &Files::new(), false);
         }
+        let changed = old.uses.iter().find(|name| !self.only_gains_columns(name));
+        changed.map_or(Ok(old.clone()), |input| {
+            Err(Error::invalid_arg(format!(
+                "it has the classic dialect, which is no longer compiled, and its plan would read \
+                 {input} as before the edit"
+            )))
+        })
+    }
+
+    /// Whether a plan that was compiled before the edit still reads the rows of this relation.
+    fn only_gains_columns(&self, name: &str) -> bool {
+        let [was, mut is] = [self.before, &self.after].map(|session| {
+            let catalog = session.sql_catalog();
+            let (entry, query) = (catalog.find(name).ok()?.0, catalog.definition_of(name));
+            Some((entry.source.clone(), entry.grace_ms, query.map(|query| query.text.to_owned())))
+        });
+        if let (Some((Some(was), ..)), Some((Some(is), ..))) = (&was, &mut is) {
+            is.fields.retain(|field| was.fields.contains(field));
+        }
+        was == is
     }
 
     fn has_redefined_input(&self, object: &Object) -> bool {
@@ -121,9 +135,7 @@ impl Cascade<'_> {
             session.caller = &old.owner;
         }
         let request = Execute { files: files.clone(), ..self.request.clone() };
-        let dependent =
-            Dependent { old, has_edited_input: self.is_edited && self.has_redefined_input(old) };
-        let compiled = compile(&session, &request, statement, Some(dependent));
+        let compiled = compile(&session, &request, statement, Some(old));
         let new = match compiled {
             Ok(Compiled::New { object, .. }) if !is_unchanged(old, &object) => Ok(*object),
             Ok(_) => return Ok(old.clone()),
@@ -143,7 +155,8 @@ impl Cascade<'_> {
         }
         let change =
             |input: &String| self.breaking_change(input).or_else(|| self.type_change(input));
-        match dependent.uses.iter().find_map(change) {
+        let outdates = dependent.has_classic_query().then(|| "make this edit".to_owned());
+        match dependent.uses.iter().find_map(change).or(outdates) {
             Some(change) => Err(cause.wrapped(
                 Code::INVALID_ARG,
                 format!(

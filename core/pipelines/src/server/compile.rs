@@ -1,4 +1,4 @@
-//! Compiles CREATE and INSERT ... SELECT into a catalog object. It opens no path, and no URL but
+//! Compiles CREATE into a catalog object. It opens no path, and no URL but
 //! that of the configured schema registry.
 
 mod insert;
@@ -17,7 +17,6 @@ use std::collections::BTreeSet;
 use wellhead_base::error::Cause;
 use wellhead_base::{Code, Error, Result};
 use wellhead_session::identity::is_same_definition;
-use wellhead_sql::is_postgres;
 use wellhead_sql::syntax::{CreateSink, Parsed, Statement};
 use wellhead_streams::plan::{JsonText, NodeOp, Plan, Source};
 use wellhead_streams::sql::memory::parse_size;
@@ -39,19 +38,12 @@ pub enum Compiled {
     Exists(String),
 }
 
-/// A stored object that is compiled again, because what it uses is replaced.
-#[derive(Clone, Copy)]
-pub struct Dependent<'a> {
-    pub old: &'a Object,
-    /// Its statement may have another meaning now, also if its source topics are read as before.
-    pub has_edited_input: bool,
-}
-
+/// `dependent` is the stored object, if it is compiled again because what it uses is replaced.
 pub fn compile(
     session: &Session<'_>,
     request: &Execute,
     parsed: &Parsed,
-    dependent: Option<Dependent<'_>>,
+    dependent: Option<&Object>,
 ) -> Result<Compiled> {
     let (catalog, mut text) = (session.sql_catalog(), parsed.text.as_str());
     let mut statement = &parsed.statement;
@@ -64,7 +56,6 @@ pub fn compile(
         text,
         dependent,
         catalog,
-        keeps_plan: false,
         candidate: None,
         first_optimizer_version: OptimizerVersion::NEWEST,
         pitfalls: Vec::new(),
@@ -83,10 +74,8 @@ struct Compiler<'a> {
     session: &'a Session<'a>,
     request: &'a Execute,
     text: &'a str,
-    dependent: Option<Dependent<'a>>,
+    dependent: Option<&'a Object>,
     catalog: sql::Catalog,
-    /// The stored plan replaces the one that the statement has now.
-    keeps_plan: bool,
     /// What a new query adopts.
     candidate: Option<Candidate<'a>>,
     /// That of a new query.
@@ -121,14 +110,13 @@ impl Compiler<'_> {
         let instances = self.instances(&object, job_option("instances"))?;
         let adoption = self.adoption(&object, job_option("application"))?;
 
-        let statement = self.session.with_captured_columns(&statement, is_postgres(self.text))?;
-        self.catalog = self.resolve(&statement, self.repeated(&object).map(|(_, job)| job))?;
+        let statement = self.session.with_captured_columns(&statement)?;
+        self.catalog = self.resolve(&statement, self.repeated(&object))?;
         let old_source = self.source_of(&object.name);
         self.catalog.forget(&object.name);
         let mut plan = self.plan(&statement, &mut object)?;
         if has_query {
             dead_letters.map_or(Ok(()), |topic| dead_letters::attach_topic(&mut plan, &topic))?;
-            self.keep_early_plan(&mut plan, &object);
             object.job = Some(Job {
                 disk_bytes,
                 max_ahead_ms,
@@ -145,17 +133,7 @@ impl Compiler<'_> {
         let entry = self.catalog.find(&object.name)?.0;
         shadowing::check_declaration(self.session, &object)?;
         shadowing::check_new(self.session, &object)?;
-        match self.repeated(&object) {
-            // The plan is the stored one, so its result has the stored columns.
-            Some((old, job)) if self.keeps_plan => {
-                object.relation.clone_from(&old.relation);
-                object.job = object.job.map(|new| Job { rule_version: job.rule_version, ..new });
-            }
-            Some((old, _)) if self.dependent.is_none() && lacks_only_zones(old, &object) => {
-                object.relation.clone_from(&old.relation);
-            }
-            _ => self.check_replacement(&object, old_source.as_ref().zip(entry.source.as_ref()))?,
-        }
+        self.check_replacement(&object, old_source.as_ref().zip(entry.source.as_ref()))?;
         Ok(Compiled::New {
             object: Box::new(object),
             partitions: entry.sink.as_ref().and_then(|s| s.partitions),
@@ -301,10 +279,6 @@ impl Compiler<'_> {
 
     /// Executes the statement in the SQL catalog, and records what it uses.
     fn plan(&mut self, statement: &Statement, object: &mut Object) -> Result<Plan> {
-        // A later rule version may give the result of a repeated statement another key.
-        if self.repeated(object).is_none_or(|(_, job)| job.rule_version.is_some()) {
-            self.catalog.plan_once();
-        }
         self.catalog.allow_clock_filters();
         self.catalog.set_query_options(QUERY_OPTIONS);
         // The application may be from a release without the newest optimizations.
@@ -351,27 +325,10 @@ impl Compiler<'_> {
     }
 
     /// The stored query whose statement this object repeats.
-    fn repeated(&self, new: &Object) -> Option<(&Object, &Job)> {
+    fn repeated(&self, new: &Object) -> Option<&Job> {
         let old = self.session.catalog.get(new.id)?;
         let job = old.job.as_ref()?;
-        is_same_definition(&old.statement, &new.statement).then_some((&**old, job))
-    }
-
-    /// A repeated statement keeps a plan of release 0.3 while its input is the same. Today's rules
-    /// could give it other stores and keys, and its input may have expired.
-    fn keep_early_plan(&mut self, plan: &mut Plan, object: &Object) {
-        let (node, caller) = (self.session.node, self.session.caller);
-        // A stored plan that cannot be loaded is replaced.
-        if let Some((_, job @ Job { work: Work::Query { plan: text }, .. })) = self.repeated(object)
-            && job.rule_version.is_none()
-            && self.dependent.is_none_or(|dependent| !dependent.has_edited_input)
-            && *text != self.stored(plan)
-            && let Ok(stored) = load_plan(node, caller, text)
-            && !stored.has_extensions()
-            && sources(plan) == sources(&stored)
-        {
-            (*plan, self.keeps_plan) = (stored, true);
-        }
+        is_same_definition(&old.statement, &new.statement).then_some(job)
     }
 
     fn query(&self, object: &Object, plan: &Plan, memory: Option<String>) -> Result<Job> {
@@ -392,7 +349,6 @@ impl Compiler<'_> {
         let stored_columns = old.map(|job| &job.table_columns).or(adopted.as_ref());
         let table_columns = choose_table_columns(&checked, stored_columns);
         let memory_bytes = self.memory_bytes(object, memory)?;
-        let rule_version = Some(self.catalog.rule_version()).filter(|version| *version > 1);
         Ok(Job {
             work: Work::Query { plan: stored },
             reads,
@@ -400,7 +356,7 @@ impl Compiler<'_> {
             memory_bytes,
             disk_bytes: None,
             max_ahead_ms: None,
-            rule_version,
+            rule_version: Some(2),
             optimizer_version: self.optimizer_version(object),
             table_columns,
             instances: Instances::default(),
@@ -503,12 +459,6 @@ fn sources(plan: &Plan) -> Vec<&Source> {
     operators.filter_map(|op| if let NodeOp::Source(s) = op { Some(s) } else { None }).collect()
 }
 
-/// Whether release 0.4 stored the same result. A repeated statement must not count as its edit.
-fn lacks_only_zones(old: &Object, new: &Object) -> bool {
-    let relations = old.relation.as_ref().zip(new.relation.as_ref());
-    relations.is_some_and(|(a, b)| sql::Catalog::lacks_only_zones(&a.definition, &b.definition))
-}
-
 /// A column whose new type cannot read the values that were written with its old one.
 pub fn unreadable_column<'a>(was: &'a Source, is: &Source) -> Option<&'a str> {
     let is_readable = |old: &Type, new: &Type| match (&is.format, old, new) {
@@ -531,7 +481,7 @@ fn key_text(source: &Source) -> String {
 }
 
 fn not_explainable() -> Error {
-    Error::invalid_arg("EXPLAIN takes a name, a SELECT, a CREATE or an INSERT ... SELECT")
+    Error::invalid_arg("EXPLAIN takes a name, a SELECT or a CREATE")
 }
 
 fn parse_max_ahead(option: Option<String>) -> Result<Option<i64>> {

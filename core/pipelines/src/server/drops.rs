@@ -5,7 +5,7 @@ use super::session::Session;
 use crate::catalog::{Catalog, DesiredState, Object, ObjectId};
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::Operation;
-use wellhead_session::parse_script;
+use wellhead_sql::parse::parse_stored;
 
 /// The object after DROP. Fails if one that is not in `others` still needs it.
 pub fn dropped(
@@ -68,8 +68,7 @@ pub fn pipeline_topics(object: &Object) -> impl Iterator<Item = &str> {
     created.filter(move |topic| object.pipeline.is_some() && !has_letters(topic))
 }
 
-/// DROP PIPELINE, and DROP in the dialect `postgres`. Returns the objects, its own first, and the
-/// message.
+/// DROP PIPELINE, and DROP without KEEP TOPIC. Returns the objects, its own first, and the message.
 pub fn with_data(
     session: &Session<'_>,
     object: &Object,
@@ -115,10 +114,8 @@ pub fn not_declared(session: &Session<'_>, name: &str) -> String {
 
 /// A classic declaration counts a topic as created if it only might have been.
 fn owns_topic(object: &Object) -> bool {
-    let is_postgres = || {
-        parse_script(&object.statement)
-            .is_ok_and(|all| all.iter().any(|s| s.statement.declaration().is_some()))
-    };
+    let is_postgres =
+        || parse_stored(&object.statement).is_ok_and(|s| s.statement.declaration().is_some());
     object.topic().is_some_and(|topic| object.created_topics.contains(topic))
         && (object.job.is_some() || is_postgres())
 }

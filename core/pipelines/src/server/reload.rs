@@ -13,8 +13,8 @@ use crate::protocol::{Execute, Executed, Files, NodeRequest, try_again};
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::{Kind, Operation};
 use wellhead_session::LOAD_PREFIX;
-use wellhead_session::parse_script;
 use wellhead_session::stored::protocol::Rebuild;
+use wellhead_sql::parse::parse_stored;
 
 /// Returns what the user must know about the topic's readers.
 pub fn rebuild(session: &Session<'_>, request: &Rebuild) -> Result<Vec<String>> {
@@ -145,10 +145,13 @@ fn rebuild_queries(
     Ok(Executed::message(lines.join("\n")))
 }
 
-/// Stages a query and its dependents with the topic's new schema. Returns warnings.
+/// Stages a query and its dependents with the topic's new schema. Returns warnings. A classic one
+/// keeps its plan.
 fn recompile(cascade: &mut Cascade<'_>, query: &Object) -> Result<Vec<String>> {
-    let Some(statement) = parse_script(&query.statement)?.pop() else { return Ok(Vec::new()) };
-    let staged = cascade.after.clone();
+    if query.has_classic_query() {
+        return Ok(Vec::new());
+    }
+    let (statement, staged) = (parse_stored(&query.statement)?, cascade.after.clone());
     match cascade.compile(query, &statement, &Files::new(), false).and_then(|new| cascade.run(&new))
     {
         Err(e) if e.code == Code::INVALID_ARG => {

@@ -16,6 +16,7 @@ use crate::protocol::{Execute, random_id};
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::ClientAccess;
 use wellhead_session::identity::is_same_definition;
+use wellhead_sql::parse::parse_stored;
 use wellhead_streams::edit::{MatchRules, OutputEdit, differs_in_unused_columns, output_edits};
 use wellhead_streams::plan::{Checked, SourceKind};
 use wellhead_streams::run::admin::Applications;
@@ -35,10 +36,8 @@ pub fn is_unchanged(old: &Object, new: &Object) -> bool {
 }
 
 pub fn is_edited(old: Option<&Object>, new: &Object) -> bool {
-    let infers_columns = || {
-        let parsed = wellhead_session::parse_script(&new.statement).unwrap_or_default();
-        parsed.iter().any(|parsed| parsed.statement.infers_columns())
-    };
+    let infers_columns =
+        || parse_stored(&new.statement).is_ok_and(|parsed| parsed.statement.infers_columns());
     old.is_none_or(|old| {
         !is_same_definition(&old.statement, &new.statement)
             || old.relation != new.relation && infers_columns()

@@ -12,6 +12,7 @@ use wellhead_base::lock::Mutex;
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::Host;
 use wellhead_sql::is_postgres;
+use wellhead_sql::parse::parse_stored;
 use wellhead_sql::syntax::Statement;
 use wellhead_streams::run::{MemoryPool, Supervision, ThreadAllowance};
 
@@ -118,8 +119,7 @@ impl QueryResources {
 
 /// Whether its statement lacks the option `memory`. The catalog has only the resulting size.
 fn has_default_budget(object: &Object) -> bool {
-    let script = wellhead_session::stored::script::parse_script(&object.statement);
-    script.unwrap_or_default().first().is_some_and(|parsed| {
+    parse_stored(&object.statement).is_ok_and(|parsed| {
         let options = match &parsed.statement {
             Statement::NamedInsert(query, _) => &query.with,
             Statement::CreatePipeline(pipeline) => &pipeline.with,

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::{CLUSTER, Identity, Kind, Operation};
-use wellhead_session::identity::StoredInsert;
 use wellhead_session::{Resolver, Scope, Topics};
 use wellhead_sql::syntax::Statement;
 use wellhead_streams::plan::Source;
@@ -92,19 +91,6 @@ impl<'a> Session<'a> {
                 && object.topic().map_or_else(may_read_view, |topic| self.may_describe(topic))
     }
 
-    /// The stored INSERTs. Those that an embedding program or an open cluster has left to the node
-    /// count as an administrator's own, so that an edited script replaces them.
-    pub fn inserts(&self) -> Vec<StoredInsert<'_>> {
-        let (node, caller) = (Identity::node(), self.caller.principal());
-        let all = self.catalog.live().filter(|object| object.kind() == "query");
-        let inserts = all.map(|o| {
-            let is_inherited = o.owner.principal() == node.principal() && self.may_manage(o);
-            let owner = if is_inherited { caller } else { o.owner.principal() };
-            StoredInsert { name: &o.name, owner, statement: &o.statement }
-        });
-        inserts.collect()
-    }
-
     pub fn authorize_cluster(&self, operation: Operation) -> Result<()> {
         self.node.host.authorize(self.caller, operation, Kind::Cluster, CLUSTER)
     }
@@ -158,15 +144,11 @@ impl<'a> Session<'a> {
     }
 
     /// See [`Topics::with_captured_columns`]. The caller's ACLs apply.
-    pub fn with_captured_columns(
-        &self,
-        create: &Statement,
-        is_postgres: bool,
-    ) -> Result<Statement> {
+    pub fn with_captured_columns(&self, create: &Statement) -> Result<Statement> {
         let client = self.node.admin(self.caller)?;
         let properties = client.access.properties();
         let topics = Topics { admin: client.admin.clone(), properties, timeout: REQUEST_TIMEOUT };
-        Ok(topics.with_captured_columns(create, is_postgres)?.into_owned())
+        Ok(topics.with_captured_columns(create)?.into_owned())
     }
 
     fn is_relation(&self, name: &str) -> bool {

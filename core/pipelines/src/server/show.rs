@@ -158,7 +158,6 @@ pub fn explain(session: &Session<'_>, object: &Object) -> Result<Executed> {
         lines.push(format!("Memory: {} bytes", job.memory_bytes));
         if !object.is_sink() {
             lines.push(format!("Group: {}", object.application()));
-            lines.push(format!("Rule version: {}", job.rule_version.unwrap_or(1)));
         }
     }
     lines.extend(graph(object));

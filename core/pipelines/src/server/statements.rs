@@ -38,7 +38,7 @@ pub fn execute(session: &Session<'_>, request: &Execute) -> Result<Executed> {
     if request.text.len() > UNAUTHORIZED_BYTES_MAX {
         session.authorize_cluster(Operation::Create)?;
     }
-    on_planner_thread(session, &|| match &parse_script(&request.text)?[..] {
+    on_planner_thread(session, &|| match &parse_request(&request.text)?[..] {
         [statement] => Execution::new(session, request, statement).run(),
         _ => Err(Error::new(Code::INVALID_REQUEST, "a request must have one statement")),
     })
@@ -48,7 +48,7 @@ pub fn execute(session: &Session<'_>, request: &Execute) -> Result<Executed> {
 pub fn dry_run(session: &Session<'_>, text: &str, files: &[Files]) -> Result<Executed> {
     session.authorize_cluster(Operation::Create)?;
     on_planner_thread(session, &|| {
-        let (statements, mut session) = (parse_script(text)?, session.clone());
+        let (statements, mut session) = (parse_request(text)?, session.clone());
         session.is_dry_run = true;
         let mut lines = vec!["Dry run: nothing is changed. The script would report:".to_owned()];
         let (mut updated, mut effect) = (Vec::new(), None);
@@ -57,7 +57,7 @@ pub fn dry_run(session: &Session<'_>, text: &str, files: &[Files]) -> Result<Exe
                 lines.push(unchecked_change(parsed, change)?);
                 continue;
             }
-            if parsed.statement.is_read() || matches!(parsed.statement, Statement::Values { .. }) {
+            if parsed.statement.is_read() {
                 continue;
             }
             let files = |i: usize| Ok(files.get(i).cloned().unwrap_or_default());
@@ -72,6 +72,15 @@ pub fn dry_run(session: &Session<'_>, text: &str, files: &[Files]) -> Result<Exe
         }
         Ok(Executed::message(lines.join("\n")).with_effect(effect.unwrap_or(Effect::Other)))
     })
+}
+
+/// A text without the clause of its dialect is classic, from a client of an earlier release.
+fn parse_request(text: &str) -> Result<Vec<Parsed>> {
+    if !wellhead_sql::is_postgres(text) {
+        let why = "the classic dialect was removed: run PostgreSQL's SQL on a connection";
+        return Err(Error::new(Code::UNSUPPORTED_FEATURE, why));
+    }
+    parse_script(text)
 }
 
 /// A change of rows runs in the client, so a dry run can neither check it nor count its rows.
@@ -172,7 +181,7 @@ impl<'a> Execution<'a> {
         self.session.check_may_change(object).map(|()| &**object)
     }
 
-    /// EXPLAIN CREATE or EXPLAIN INSERT.
+    /// EXPLAIN CREATE.
     fn explain(&self) -> Result<Executed> {
         let mut session = self.session.clone();
         session.is_dry_run = true;
@@ -210,10 +219,10 @@ impl<'a> Execution<'a> {
         }
 
         await_drops(session, &object)?;
-        let is_postgres = self.parsed.statement.declaration().is_some();
+        let has_columns = self.parsed.statement.declaration().is_some();
         let missing = match &object.job {
             Some(job) => check_job(session, &object, job).map(|()| None)?,
-            None => missing_topic(session, &object, partitions.or(is_postgres.then_some(1)))?,
+            None => missing_topic(session, &object, partitions.or(has_columns.then_some(1)))?,
         };
         if session.version == Version::default() && !session.is_dry_run {
             session.node.host.create_catalog()?;
@@ -227,8 +236,8 @@ impl<'a> Execution<'a> {
             }
         }
         // An earlier attempt of this request may have created the topic already.
-        // But DROP in the dialect `postgres` would then delete one that existed before.
-        let is_created = if is_postgres { missing.is_some() } else { partitions.is_some() };
+        // But DROP would then delete one that existed before.
+        let is_created = if has_columns { missing.is_some() } else { partitions.is_some() };
         let declared = object.topic().filter(|_| object.job.is_none() && is_created);
         let declared = declared.map(str::to_owned);
         object.created_topics.extend(declared);
@@ -250,7 +259,7 @@ impl<'a> Execution<'a> {
         let history_ms = declared_history_ms(&self.parsed.statement);
         if let Some(mut topic) = missing.filter(|_| !session.is_dry_run) {
             topic.configs.extend(history_ms.map(history::topic_config));
-            if is_postgres && kind == "table" {
+            if has_columns && kind == "table" {
                 topic
                     .configs
                     .extend(KEY_INDEX.map(|(name, value)| (name.to_owned(), value.to_owned())));
@@ -437,7 +446,7 @@ fn changed(object: &Object, message: String) -> Executed {
     Executed { pending: object.needs_node().then_some(object.id), ..Executed::message(message) }
 }
 
-/// What a statement in the dialect `postgres` calls its object, if that may not be its kind.
+/// What a statement calls its object, if that may not be its kind.
 fn noun(parsed: &Parsed) -> Option<&'static str> {
     let statement = match &parsed.statement {
         Statement::Replace(inner) => inner,
@@ -448,11 +457,7 @@ fn noun(parsed: &Parsed) -> Option<&'static str> {
         Statement::Create { with, .. } if is_set(with) && statement.declaration().is_some() => {
             Some("table")
         }
-        Statement::CreateAs { with, query, .. }
-            if is_set(with) && query.annotations.postgres.is_some() =>
-        {
-            Some("materialized view")
-        }
+        Statement::CreateAs { with, .. } if is_set(with) => Some("materialized view"),
         _ => None,
     }
 }

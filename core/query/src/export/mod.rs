@@ -153,7 +153,7 @@ impl ResultSink {
     pub fn new(program: &Program, schema: &SchemaRef) -> Result<ResultSink> {
         let file = program.export.as_ref().map(|e| e.create(program, schema)).transpose()?;
         let output = match file {
-            Some(_) => Output::new(vec![("count".to_owned(), SqlType::Int)], vec![false])?,
+            Some(_) => Output::new(vec![("count".to_owned(), SqlType::Int)], false)?,
             None => program.output.clone(),
         };
         Ok(ResultSink { output, file, rows_written: 0 })

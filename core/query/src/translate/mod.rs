@@ -27,7 +27,6 @@ mod scan;
 mod select;
 mod sets;
 mod skipping;
-mod text_dates;
 mod time_windows;
 mod value;
 
@@ -40,7 +39,6 @@ use crate::program::Request;
 use crate::{Cancellation, Program};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use text_dates::TextDates;
 use value::Value;
 use wellhead_base::Result;
 use wellhead_base::env::{Clock, SystemClock};
@@ -88,7 +86,6 @@ pub fn translate(
         conditions: Vec::new(),
         functions: Vec::new(),
         row_bytes: 0,
-        text_dates: TextDates::default(),
         cancellation: Cancellation::default(),
         disabled_rule: None,
     };
@@ -96,19 +93,9 @@ pub fn translate(
     let sql = translator.result(&bound.query, &output)?;
     tracing::debug!("{sql}");
     translator.confirm_skipping();
-    let Translator {
-        inputs,
-        functions,
-        row_bytes,
-        mut text_dates,
-        cancellation,
-        disabled_rule,
-        ..
-    } = translator;
+    let Translator { inputs, functions, row_bytes, cancellation, disabled_rule, .. } = translator;
 
-    text_dates.propagate(&mut bound.query);
-    let is_text = |id| export.is_some() || !catalog.is_postgres && text_dates.0.contains(id);
-    let output = Output::new(output, bound.query.output.iter().map(is_text).collect())?;
+    let output = Output::new(output, export.is_some())?;
     let (memory, warnings) = (catalog.request.memory, catalog.warnings.clone());
     let functions = functions.into_iter().map(|(_, function)| function).collect();
     Ok(Program {
@@ -149,7 +136,6 @@ struct Translator<'a> {
     /// Each with what identifies its kernel, if calls can share it.
     functions: Vec<(Option<String>, Arc<Function>)>,
     row_bytes: usize,
-    text_dates: TextDates,
     cancellation: Cancellation,
     disabled_rule: Option<&'static str>,
 }
@@ -159,7 +145,7 @@ impl Program {
         let plan = || {
             let export = Export::of(request.query)?;
             let query: wellhead_sql::syntax::Query = request.query.into();
-            let catalog = QueryCatalog::new(request, query.annotations.postgres.is_some());
+            let catalog = QueryCatalog::new(request);
             let bound = wellhead_sql::bind(&query, &catalog, wellhead_sql::Mode::OneOff)?;
             translate(bound, &catalog, export)
         };

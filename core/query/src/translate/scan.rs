@@ -5,7 +5,6 @@ use super::microseconds::DURATION;
 use super::rows::{Block, Rows};
 use super::value::{Value, identifier};
 use crate::input::{Input, InputSource, Table};
-use crate::output::needs_export;
 use arrow_schema::{DataType, TimeUnit};
 use std::collections::BTreeMap;
 use wellhead_base::{Error, Result, paths};
@@ -74,11 +73,6 @@ impl Translator<'_> {
             self.values.insert(*id, number);
         }
 
-        for ((id, (_, ty)), value) in ids.iter().zip(&columns).zip(&values) {
-            if !ty.is_physical() && !needs_export(&value.ty, ty) {
-                self.text_dates.0.insert(*id);
-            }
-        }
         self.bind(&ids, values);
         Ok(rows)
     }

@@ -23,7 +23,6 @@ use store::{Current, Written};
 use table::Table;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Code, Error, Result};
-use wellhead_sql::clause_of;
 use wellhead_sql::parse::quoted;
 use wellhead_sql::plan::{arguments, conjuncts};
 use wellhead_sql::syntax::{
@@ -281,10 +280,8 @@ impl Execution<'_> {
         }
 
         let found = self.query(query)?;
-        let (columns, clause) =
-            (found.definitions().join(", "), clause_of(self.change.text.postgres.as_ref()));
-        let create =
-            crate::parse_script(&format!("CREATE TABLE {} ({columns}){clause}", quoted(name)))?;
+        let columns = found.definitions().join(", ");
+        let create = crate::parse_script(&format!("CREATE TABLE {} ({columns})", quoted(name)))?;
         names.execute_stored(&create, 0, names.topics.timeout)?;
 
         let table = Table::open(&names, name)?;

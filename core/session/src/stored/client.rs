@@ -3,7 +3,7 @@
 use super::definitions::sql_catalog;
 use super::protocol::{
     self, ClientRequest, Definitions, Effect, Execute, Executed, FoundRows, Lookup, ObjectId,
-    Projection, QueryState, ReadWarnings, Rebuild, Status, needs_local_engine, out_of_date,
+    Projection, QueryState, ReadWarnings, Rebuild, Status, out_of_date,
 };
 use super::script::{self, parse_script, read_files};
 use super::{StatementResult, pull, response};
@@ -95,10 +95,12 @@ impl Client {
         Client::with_registry(admin, Vec::new())
     }
 
-    /// Parses a script, then executes its statements until one fails. Each has the whole timeout.
-    pub fn execute(&self, script: &str, timeout: Duration) -> Result<Vec<StatementResult>> {
-        let script = parse_script(script)?;
-        (0..script.len()).map(|at| self.execute_parsed(&script, at, timeout)).collect()
+    /// Executes one statement of the cluster's catalog, such as PAUSE. A connection runs any other.
+    pub fn execute(&self, statement: &str, timeout: Duration) -> Result<StatementResult> {
+        match &parse_script(statement)?[..] {
+            one @ [_] => self.execute_parsed(one, 0, timeout),
+            _ => Err(Error::invalid_arg("expected one statement")),
+        }
     }
 
     /// Rebuilds the queries that read a topic whose records were replaced. Returns a report.
@@ -127,7 +129,8 @@ impl Client {
         self.writing(|| self.call(request, Deadline::after(timeout)))
     }
 
-    /// Reports what a script would create, keep, migrate or rebuild, like EXPLAIN SCRIPT.
+    /// Reports what a script would create, keep, migrate or rebuild, like EXPLAIN SCRIPT. It must end
+    /// with the clause of its dialect.
     pub fn dry_run(&self, script: &str, timeout: Duration) -> Result<StatementResult> {
         let statements = parse_script(script)?;
         let files = statements.iter().map(|s| read_files(&s.statement)).collect::<Result<_>>()?;
@@ -142,18 +145,10 @@ impl Client {
         at: usize,
         timeout: Duration,
     ) -> Result<StatementResult> {
-        let Parsed { statement, text, position } = &script[at];
+        let Parsed { statement, position, .. } = &script[at];
         let deadline = Deadline::after(timeout);
         let result = match statement {
             Statement::ExplainScript(explained) => return self.dry_run(explained, timeout),
-            Statement::OneOff { .. } => match pull::parse(text) {
-                Some(lookup) => self.lookup(lookup, deadline),
-                None => Err(needs_local_engine(
-                    "a pull query selects columns of one table by comparing its key with literals",
-                )),
-            },
-            Statement::Values { into, columns, rows } => self
-                .writing(|| self.insert(into, columns.as_deref(), rows, timeout.min(TIMEOUT_MAX))),
             _ => script::request(script, at, &|i| read_files(&script[i].statement))
                 .and_then(|request| self.writing(|| self.submit(request, at, deadline))),
         };

@@ -1,15 +1,15 @@
-//! INSERT ... VALUES. The client encodes the rows, and a node writes them.
+//! Appends rows. The client encodes them, and a node writes them.
 
+use super::Client;
 use super::protocol::{self, ClientRequest, InsertedRecord};
-use super::{Client, StatementResult};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use std::time::Duration;
 use wellhead_base::props::purpose::Purpose;
 use wellhead_base::{Error, Result};
+use wellhead_streams::Format;
 use wellhead_streams::plan::{Sink, Source, SourceKind};
 use wellhead_streams::sql::{Catalog, EncodedRecord};
 use wellhead_streams::topic_schema::{self, Column, TopicSchema};
-use wellhead_streams::{Expr, Format};
 
 /// A request has at most 1 MiB.
 const BATCH_BYTES_MAX: usize = 900 << 10;
@@ -17,23 +17,6 @@ const BATCH_BYTES_MAX: usize = 900 << 10;
 const RECORD_OVERHEAD_BYTES: usize = 64;
 
 impl Client {
-    pub(super) fn insert(
-        &self,
-        into: &str,
-        columns: Option<&[String]>,
-        rows: &[Vec<Expr>],
-        timeout: Duration,
-    ) -> Result<StatementResult> {
-        let catalog = self.catalog_with_target(into, timeout)?;
-        let (entry, ..) = catalog.find(into)?;
-        let topic = entry.sink.as_ref().map_or(into, |sink| &sink.topic);
-        let written =
-            self.write_records(topic, catalog.encode_rows(into, columns, rows)?, timeout)?;
-        let plural = if written == 1 { "" } else { "s" };
-        let message = format!("{written} row{plural} into {}", entry.name);
-        Ok(StatementResult::new(message, None, Vec::new()))
-    }
-
     /// Returns their number. An error says how many are stored.
     pub(crate) fn write_records(
         &self,

@@ -152,9 +152,6 @@ pub struct Execute {
     /// Their lines and columns.
     #[serde(default)]
     pub following_positions: Vec<(u64, u64)>,
-    /// The script's INSERT ... SELECT of which it also creates the target or a source.
-    #[serde(default)]
-    pub inserts: Vec<String>,
     /// `Executed::updated` of the script's earlier statements.
     #[serde(default)]
     pub updated: Vec<String>,

@@ -6,9 +6,8 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_sql::parse::Grammar;
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams::Scalar;
-use wellhead_streams_sql::inputs;
 
-/// For each of `Execute::following` and `Execute::inserts`. A request has at most 1 MiB.
+/// For `Execute::following`. A request has at most 1 MiB.
 const CONTEXT_BYTES_MAX: usize = 128 << 10;
 
 /// Parses a script, which may have the statements that only a server executes.
@@ -24,10 +23,7 @@ pub fn request(
 ) -> Result<Execute> {
     let replaces = matches!(
         script[at].statement,
-        Statement::Replace(_)
-            | Statement::Insert { .. }
-            | Statement::NamedInsert(..)
-            | Statement::CreatePipeline(_)
+        Statement::Replace(_) | Statement::NamedInsert(..) | Statement::CreatePipeline(_)
     );
     let definitions = (at + 1..script.len()).take_while(|i| replaces && is_definition(&script[*i]));
     // A missing file is reported when its own statement runs.
@@ -47,7 +43,6 @@ pub fn request(
         following_positions: positions.take(following.len()).collect(),
         following,
         updated: Vec::new(),
-        inserts: if replaces { declared_inserts(script) } else { Vec::new() },
     })
 }
 
@@ -63,28 +58,12 @@ pub fn next_request(mut request: Execute) -> Result<Option<Execute>> {
     Ok(Some(Execute { text, files, request_id: random_id()?, ..request }))
 }
 
-/// CREATE, or INSERT ... SELECT.
+/// Any CREATE that is stored.
 fn is_definition(Parsed { statement, .. }: &Parsed) -> bool {
     matches!(
         statement.body(),
         Statement::CreateSink(_) | Statement::CreatePipeline(_) | Statement::Insert { .. }
     ) || statement.created_name().is_some()
-}
-
-/// All or none, because an INSERT that is left out would seem to have been edited.
-fn declared_inserts(script: &[Parsed]) -> Vec<String> {
-    let is_created = |name: &str| {
-        let mut created = script.iter().filter_map(|s| s.statement.created_name());
-        created.any(|created| created.eq_ignore_ascii_case(name))
-    };
-    let inserts = script.iter().filter(|parsed| match parsed.statement.body() {
-        insert @ Statement::Insert { into, .. } => {
-            is_created(into) || inputs(insert).iter().any(|(name, _)| is_created(name))
-        }
-        _ => false,
-    });
-    let texts: Vec<String> = inserts.map(|insert| insert.text.clone()).collect();
-    if texts.iter().map(String::len).sum::<usize>() <= CONTEXT_BYTES_MAX { texts } else { vec![] }
 }
 
 /// Reads the files that a statement's options name, because the server opens none.

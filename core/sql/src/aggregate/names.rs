@@ -48,7 +48,7 @@ pub const COVARIANCE: &str = "_covariance";
 pub fn resolve_name(name: &str) -> Option<&'static str> {
     let lower = name.to_ascii_lowercase();
     let name = match lower.as_str() {
-        "avg" => "mean",
+        "avg" | "float_avg" => "mean",
         "topk" | "topkdistinct" => "collect",
         "array_agg" | "list" | "collect_list" => "collect",
         "first_value" => "first",

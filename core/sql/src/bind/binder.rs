@@ -2,7 +2,6 @@
 
 use super::clauses::Checked;
 use super::parameters::ParameterTypes;
-use super::pitfalls::Pitfalls;
 use super::scope::Block;
 use crate::plan::{BoundQuery, ColumnId, Columns, Query, TableOptions};
 use crate::syntax::{self, Annotations, error, to_position};
@@ -11,15 +10,15 @@ use crate::{Catalog, Position, Relation, RelationKind, SqlType};
 use sqlparser::ast;
 use std::rc::Rc;
 use wellhead_base::{Error, Result};
+use wellhead_expr::expr::DEPTH_MAX;
 use wellhead_expr::expr::text::SourceText;
-use wellhead_expr::expr::{DEPTH_MAX, Expr};
 
 /// The maximum number of uses of views in a statement, including those in views.
 const VIEWS_MAX: usize = 200;
 /// Views, WITH queries and some operators copy expressions, which can be exponential in the text.
 const NODES_MAX: usize = 2_000_000;
 
-/// Selects the limits, and the column names that released queries of that kind have.
+/// Selects the limits, and the default column names of a classic view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
     Continuous,
@@ -35,17 +34,12 @@ pub(super) fn bind_with(query: &syntax::Query, mut binder: Binder<'_>) -> Result
     let (tree, position) = (query.rows()?, query.position);
     match binder.statement(&tree) {
         Ok(query) => {
-            let (columns, warnings) = (binder.columns, binder.pitfalls.into_warnings());
+            let (columns, warnings) = (binder.columns, binder.warnings);
             let reads_clock = binder.usage.reads_clock;
-            Ok(BoundQuery { query, columns, is_basic: false, reads_clock, position, warnings })
+            Ok(BoundQuery { query, columns, reads_clock, position, warnings })
         }
         Err(e) => Err(position.annotate(&binder.columns.name_in_error(&e))),
     }
-}
-
-/// Binds a value of INSERT.
-pub(crate) fn constant(e: &ast::Expr, text: &Annotations) -> Result<Expr> {
-    Ok(typed_constant(e, text)?.expr)
 }
 
 pub(super) fn typed_constant(e: &ast::Expr, text: &Annotations) -> Result<Typed> {
@@ -80,7 +74,7 @@ pub(super) struct Binder<'a> {
     pub blocks: Vec<Block>,
     pub ctes: Vec<Cte>,
     pub usage: Usage,
-    pub pitfalls: Pitfalls,
+    pub warnings: Vec<String>,
     /// The expression is computed once for each row that a statement writes.
     pub writes_rows: bool,
     /// With them, a placeholder is a null of its type, so the plan only describes the statement.
@@ -104,7 +98,7 @@ pub(super) struct Usage {
 
 impl<'a> Binder<'a> {
     pub fn new(text: &'a Annotations, catalog: &'a dyn Catalog, mode: Mode) -> Binder<'a> {
-        let (columns, blocks, ctes, usage, pitfalls, writes_rows) = Default::default();
+        let (columns, blocks, ctes, usage, warnings, writes_rows) = Default::default();
         Binder {
             text,
             catalog,
@@ -114,7 +108,7 @@ impl<'a> Binder<'a> {
             blocks,
             ctes,
             usage,
-            pitfalls,
+            warnings,
             writes_rows,
             parameters: None,
         }
@@ -135,17 +129,23 @@ impl<'a> Binder<'a> {
         }
         let is_view = relation.kind == RelationKind::View;
         let reword = |e| in_definition(&relation.name, is_view, &e);
-        let parsed = crate::parse_query(text).map_err(reword)?;
+        let parsed = crate::parse_definition(text).map_err(reword)?;
         let tree = parsed.rows().map_err(reword)?;
         let mut inner = Binder::new(&parsed.annotations, self.catalog, self.mode);
         (inner.columns, inner.usage) = (std::mem::take(&mut self.columns), self.usage);
         inner.defines = Some(relation);
         let query = inner.nested(&mut |inner| inner.statement(&tree));
         (self.columns, self.usage) = (inner.columns, inner.usage);
-        for warning in inner.pitfalls.into_warnings() {
-            self.pitfalls.warn(format!("in {}: {warning}", relation.name));
+        for warning in inner.warnings {
+            self.warn(format!("in {}: {warning}", relation.name));
         }
         query.map_err(reword)
+    }
+
+    pub fn warn(&mut self, warning: String) {
+        if !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
     }
 
     /// Binds a query one level deeper.

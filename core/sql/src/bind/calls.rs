@@ -2,11 +2,11 @@
 
 use super::expression::size;
 use super::naming::{NATIVE, function_name};
-use super::pitfalls::calls;
 use super::postgres_calls::statistic;
 use super::scope::{Binding, Clause};
 use super::zones::returns_instant;
 use super::{Binder, Mode, clauses};
+use crate::plan::reads_clock;
 use crate::plan::{Aggregate, AggregateCall, ColumnId, ForeignCall, SortKey};
 use crate::syntax::{arguments_of, name_position};
 use crate::typing::{self, AggregateTyping, Typed, postgres};
@@ -73,7 +73,7 @@ impl Binder<'_> {
                 let value = self.scalar_function(&name, &written)?;
                 let is_lookup = f.name.to_string().eq_ignore_ascii_case(PROCTIME);
                 self.usage.reads_clock |=
-                    written.len() <= 1 && !is_lookup && calls(&value.expr, &[PROCTIME]);
+                    written.len() <= 1 && !is_lookup && reads_clock(&value.expr);
                 Ok(value)
             }
         }
@@ -95,9 +95,6 @@ impl Binder<'_> {
                     self.expr(e)?
                 }
             });
-        }
-        if self.postgres().is_none() {
-            self.pitfalls.check_call(name, &args);
         }
         self.call(name, args)
     }
@@ -123,7 +120,6 @@ impl Binder<'_> {
 
         let name =
             if name == "||" && self.mode == Mode::OneOff { concatenation(&args) } else { name };
-        let args = self.convert_strings(name, args);
         let (is_known, is_instant) = (typing::is_function(name), returns_instant(name, &args));
         let spare = (may_be_foreign(name, &args) && self.is_foreign(name)).then(|| args.clone());
         let before: usize = args.iter().map(size).sum();

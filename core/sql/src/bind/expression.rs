@@ -103,10 +103,6 @@ impl Binder<'_> {
                 let [unit, last] = [&interval.leading_field, &interval.last_field]
                     .map(|field| field.as_ref().map(ToString::to_string));
                 let value = self.expr(&interval.value)?;
-                if let Expr::Lit(Scalar::String(text)) = &value.expr {
-                    let unit = unit.as_deref().unwrap_or_default();
-                    self.pitfalls.check_interval(format!("{text} {unit}").trim_end());
-                }
                 typing::interval(value, unit.as_deref(), last.as_deref())
                     .map_err(|x| self.syntax_error(e, x.message()))
             }

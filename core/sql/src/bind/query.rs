@@ -100,7 +100,10 @@ impl Binder<'_> {
         self.ctes.splice(at.., ctes);
         self.blocks.extend(blocks);
         if cte.is_used && self.usage.volatile_calls > volatile_calls {
-            self.pitfalls.repeated_volatile_query(name);
+            self.warn(format!(
+                "the WITH query {name} runs again at each use, with other random values: derive \
+                 them from hash() of a key"
+            ));
         }
         let (source, columns) = self.derived(query?);
         self.rename(&columns, &cte.tree.alias)?;

@@ -60,8 +60,6 @@ impl Binder<'_> {
             let ty = self.common_type(&values).or_else(|_| {
                 self.common_type(&queries.iter().zip(&values).map(literal_of).collect::<Vec<_>>())
             });
-            let ty =
-                ty.or_else(|e| self.unify_as_strings(&values).then_some(SqlType::String).ok_or(e));
             let ty = ty.map_err(|_| {
                 let typed = || values.iter().zip(&queries).filter(|(v, _)| v.ty != SqlType::Null);
                 let first = typed().next().map_or(&values[0], |(value, _)| value);

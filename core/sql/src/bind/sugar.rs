@@ -5,7 +5,6 @@
 
 use super::Binder;
 use super::expression::{is_decimal, long_decimal};
-use crate::SqlType;
 use crate::syntax::unnested;
 use crate::typing::{self, Typed};
 use sqlparser::ast::{self, BinaryOperator::Arrow};
@@ -32,7 +31,6 @@ impl Binder<'_> {
             Expr::Call { name, args } => {
                 let args: Vec<_> = args.into_iter().map(part).collect::<Result<_>>()?;
                 self.usage.day_counts.check(&name, &args)?;
-                self.pitfalls.check_subscript(&name, &args);
                 self.call(&name, args)
             }
             Expr::Cast { expr, to } => typing::cast(part(*expr)?, &to.into()),
@@ -45,16 +43,11 @@ impl Binder<'_> {
         }
     }
 
-    fn case(&self, mut when: Vec<(Typed, Typed)>, mut otherwise: Option<Typed>) -> Result<Typed> {
+    fn case(&self, when: Vec<(Typed, Typed)>, otherwise: Option<Typed>) -> Result<Typed> {
         if let Some(pg) = self.postgres() {
             return Ok(pg.case(when, otherwise)?.with_instant(true));
         }
         let values: Vec<_> = when.iter().map(|(_, then)| then).chain(&otherwise).cloned().collect();
-        if self.unify_as_strings(&values) && typing::common_type(&values).is_err() {
-            for value in when.iter_mut().map(|(_, then)| then).chain(&mut otherwise) {
-                *value = typing::cast(value.clone(), &SqlType::String)?;
-            }
-        }
         Ok(typing::case(when, otherwise)?.with_instant(values.iter().any(|v| v.is_instant)))
     }
 }

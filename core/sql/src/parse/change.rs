@@ -1,4 +1,4 @@
-//! Parses the statements that only the dialect `postgres` has, or that mean something else in it.
+//! Parses the statements that change or drop the rows of a table.
 
 use super::cursor::{TokenCursor, is_word};
 use crate::syntax::{Action, Change, Kind, NewRows, OnConflict, Query, Statement, Update, Value};
@@ -9,7 +9,7 @@ type Assignments = Vec<(String, Value)>;
 type Tokens = Vec<TokenWithSpan>;
 
 impl TokenCursor<'_> {
-    /// None leaves the statement to the rules of both dialects.
+    /// None for any other statement.
     pub fn postgres_statement(&mut self) -> Result<Option<Statement>> {
         let change = if self.at_word("INSERT") && !self.has_emit() {
             self.insert()?
@@ -24,10 +24,6 @@ impl TokenCursor<'_> {
             self.table_copy()?
         } else if self.accept_all(&["ALTER", "TABLE"]) {
             return self.add_column().map(Some);
-        } else if self.at_word("REFRESH") {
-            return Err(
-                self.unexpected("REFRESH is not needed: a materialized view is always current")
-            );
         } else {
             return self.drop_relation();
         };
@@ -245,7 +241,7 @@ impl TokenCursor<'_> {
         if !self.at_word("DROP") || !is_relation {
             return Ok(None);
         }
-        let drop = self.prompt_statement()?;
+        let drop = self.statement()?;
         let Statement::Drop { kind, name, if_exists, delete_topic } = drop else {
             unreachable!("it starts with DROP")
         };

@@ -12,14 +12,14 @@ use wellhead_expr::expr::Scalar;
 
 /// Parses the option [`crate::syntax::option::DECLARATION`].
 pub fn parse_constraints(declaration: &str) -> Result<Constraints> {
-    let mut t = TokenCursor::new(declaration)?;
+    let mut t = TokenCursor::stored(declaration)?;
     t.expect_token(&Token::LParen)?;
     Ok(t.columns()?.constraints)
 }
 
 /// The CREATE OR REPLACE that gives a declaration one more column.
 pub fn with_column(create: &str, definition: &str) -> Result<String> {
-    let mut t = TokenCursor::new(create)?;
+    let mut t = TokenCursor::stored(create)?;
     let (mut depth, mut end) = (0, None);
     t.expect("CREATE")?;
     t.accept_all(&["OR", "REPLACE"]);
@@ -102,8 +102,14 @@ pub(super) fn check(constraints: &Constraints, table: &str, columns: &[Column]) 
     })
 }
 
-/// Gives milliseconds to an event time, and to all times unless the format is plain JSON.
-pub(super) fn fit_time_types(columns: &mut [Column], with: &Options, watermark: Option<&str>) {
+/// Gives milliseconds to an event time, and to all times unless the format is plain JSON. So do the
+/// columns of an application, whose builders have no other timestamps.
+pub(super) fn fit_time_types(
+    columns: &mut [Column],
+    with: &Options,
+    watermark: Option<&str>,
+    is_application: bool,
+) {
     let text = |option: &str| match with.iter().find(|(name, _)| name == option) {
         Some((_, Scalar::String(value))) => Some(value.as_str()),
         _ => None,
@@ -114,7 +120,7 @@ pub(super) fn fit_time_types(columns: &mut [Column], with: &Options, watermark: 
     for column in columns {
         let is_event_time =
             watermark.or(text("timestamp")).is_some_and(|c| c.eq_ignore_ascii_case(&column.name));
-        if is_foreign || is_event_time {
+        if is_foreign || is_event_time || is_application {
             column.ty = with_millis(&column.ty);
         }
         column.is_instant = column.ty == SqlType::Timestamp;

@@ -4,13 +4,13 @@ use super::constraints;
 use super::cursor::{TokenCursor, quoted};
 use super::statement::STORED_ONLY;
 use crate::SqlType;
-use crate::plan::arguments;
+use crate::plan::{arguments, reads_clock};
 use crate::syntax::{Column, Constraints, Kind, Options, Query, Statement, option};
 use crate::typing::postgres::Target;
 use sqlparser::tokenizer::{Location, Token};
 use wellhead_base::Result;
 use wellhead_expr::expr::text::{DefaultResolver, ExprConverter, nested_type};
-use wellhead_expr::expr::{Expr, PROCTIME, PSEUDO, Scalar, col};
+use wellhead_expr::expr::{Expr, PSEUDO, Scalar, col};
 use wellhead_expr::sql::names;
 
 const CONNECTION_ONLY: &str = "only a connection has temporary declarations";
@@ -171,7 +171,12 @@ impl TokenCursor<'_> {
                 }
                 if let Some(text) = declaration {
                     let watermark = list.watermark.as_ref().map(|(column, ..)| column.as_str());
-                    constraints::fit_time_types(&mut list.stored, &with, watermark);
+                    constraints::fit_time_types(
+                        &mut list.stored,
+                        &with,
+                        watermark,
+                        self.is_application,
+                    );
                     constraints::check(&list.constraints, &name, &list.stored)?;
                     with.push((option::DECLARATION.to_owned(), self.with_clause(text).into()));
                 }
@@ -221,7 +226,8 @@ impl TokenCursor<'_> {
         let indent = at.column as usize - 1 - if at.line == 1 { PREFIX.len() } else { 0 };
         let padding = "\n".repeat(at.line as usize - 1) + &" ".repeat(indent);
         let rest = format!("{}) AS {} ({})", query.text, quoted(name), columns.join(", "));
-        let renamed = super::parse_query(&self.with_clause(&format!("{PREFIX}{padding}{rest}")))?;
+        let renamed =
+            super::parse_definition(&self.with_clause(&format!("{PREFIX}{padding}{rest}")))?;
         Ok(Query { text: format!("{PREFIX}{rest}"), position: query.position, ..renamed })
     }
 
@@ -340,10 +346,7 @@ impl TokenCursor<'_> {
                 list.all.push((name, computed));
             }
             if let Some(word) = CONSTRAINTS.iter().chain(&["FOREIGN"]).find(|w| self.at_word(w)) {
-                let rule = match self.postgres {
-                    Some(_) => "use PRIMARY KEY, NOT NULL, DEFAULT or CHECK",
-                    None => "a column has a name, a type and optionally KEY",
-                };
+                let rule = "use PRIMARY KEY, NOT NULL, DEFAULT or CHECK";
                 return Err(
                     self.unexpected(format!("the constraint {word} is not supported: {rule}"))
                 );
@@ -447,10 +450,4 @@ impl TokenCursor<'_> {
         }
         Ok(found)
     }
-}
-
-fn reads_clock(e: &Expr) -> bool {
-    let mut found = false;
-    e.walk(&mut |part| found |= arguments(part, PROCTIME).is_some());
-    found
 }

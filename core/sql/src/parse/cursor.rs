@@ -1,7 +1,7 @@
 //! A cursor over SQL tokens, with syntax errors that include the position.
 
 use crate::syntax::{Annotations, not_a_file, to_position};
-use crate::{Position, Postgres, clause_of};
+use crate::{Position, Postgres};
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 use std::sync::Arc;
@@ -26,12 +26,17 @@ pub struct TokenCursor<'a> {
     pub p: Parser<'a>,
     /// The source, for the queries that outlive it.
     pub script: Arc<str>,
-    /// None in the classic dialect. The source ends before the clause that selects it.
+    /// None for a stored text of the classic dialect. The source ends before the clause.
     pub postgres: Option<Postgres>,
+    /// The statements are those of a streams application.
+    pub is_application: bool,
 }
 
 impl<'a> TokenCursor<'a> {
     pub fn new(text: &'a str) -> Result<TokenCursor<'a>> {
+        TokenCursor::in_dialect(text, Some(&Postgres::default()))
+    }
+    pub fn stored(text: &'a str) -> Result<TokenCursor<'a>> {
         TokenCursor::in_dialect(text, None)
     }
     /// `default` applies unless the text has a clause of its own.
@@ -42,7 +47,8 @@ impl<'a> TokenCursor<'a> {
             None => (text, default.cloned()),
         };
         let p = parser_of_tokens(text, tokens, postgres.is_some())?;
-        Ok(TokenCursor { source: SourceText(text), p, script: text.into(), postgres })
+        let (source, script) = (SourceText(text), text.into());
+        Ok(TokenCursor { source, p, script, postgres, is_application: false })
     }
     /// A cursor over other tokens of the same text.
     pub fn with_tokens(&self, tokens: Vec<TokenWithSpan>) -> TokenCursor<'a> {
@@ -58,7 +64,7 @@ impl<'a> TokenCursor<'a> {
     }
     /// Makes a part of the source a text with the same dialect.
     pub fn with_clause(&self, text: &str) -> String {
-        text.to_owned() + &clause_of(self.postgres.as_ref())
+        text.to_owned() + &self.postgres.as_ref().map_or_default(Postgres::clause)
     }
     pub fn location(&self) -> Location {
         self.p.peek_token_ref().span.start
@@ -104,7 +110,7 @@ impl<'a> TokenCursor<'a> {
 
     /// Explains a syntax error in the statement at `start`, if a known construct causes it.
     pub fn unsupported_syntax(&self, start: Location) -> Option<Error> {
-        let mut t = TokenCursor::new(self.source.0).ok()?;
+        let mut t = TokenCursor::stored(self.source.0).ok()?;
 
         let mut previous = Token::EOF;
         while *t.peek() != Token::EOF && t.location() < start {

@@ -113,7 +113,7 @@ mod tests {
             let e = parse_script(&format!("{HEAD} {body}"), Grammar::Cluster).unwrap_err();
             assert!(e.message().contains(expected), "{body}: {e}");
         }
-        let e = parse_script(&format!("{HEAD} {TABLE} END"), Grammar::Prompt).unwrap_err();
+        let e = parse_script(&format!("{HEAD} {TABLE} END"), Grammar::Application).unwrap_err();
         assert!(e.message().contains("run it on a connection"), "{e}");
     }
 }

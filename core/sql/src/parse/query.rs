@@ -22,6 +22,11 @@ pub fn parse_query(text: &str) -> Result<Query> {
     TokenCursor::new(text)?.whole_query()
 }
 
+/// Parses the stored query of a view or of computed columns, which may be classic.
+pub fn parse_definition(text: &str) -> Result<Query> {
+    TokenCursor::stored(text)?.whole_query()
+}
+
 impl TokenCursor<'_> {
     pub fn whole_query(&mut self) -> Result<Query> {
         let query = self.query_tree(self.location(), Vec::new(), ONE_OFF_DEPTH_MAX)?;

@@ -1,4 +1,4 @@
-//! Parses a connection's script, in which SET changes the dialect of the statements after it, and
+//! Parses a connection's script, in which SET changes the time zone of the statements after it, and
 //! declarations may be temporary.
 
 use super::cursor::TokenCursor;
@@ -9,11 +9,11 @@ use sqlparser::tokenizer::Token;
 use wellhead_base::{Error, Result};
 use wellhead_expr::expr::Scalar;
 
-/// `dialect` is that of its first statement. None is the classic one.
-pub fn parse_connection_script(script: &str, dialect: Option<&Postgres>) -> Result<Vec<Parsed>> {
-    let (mut rest, mut dialect, mut found) = (script.to_owned(), dialect.cloned(), Vec::new());
+/// `dialect` is that of its first statement.
+pub fn parse_connection_script(script: &str, dialect: &Postgres) -> Result<Vec<Parsed>> {
+    let (mut rest, mut dialect, mut found) = (script.to_owned(), dialect.clone(), Vec::new());
     loop {
-        let mut t = TokenCursor::in_dialect(&rest, dialect.as_ref())?;
+        let mut t = TokenCursor::in_dialect(&rest, Some(&dialect))?;
         found.extend(t.statements(Grammar::Connection)?);
         let (Some(Parsed { statement: Statement::Set(next), .. }), false) =
             (found.last(), *t.peek() == Token::EOF)
@@ -55,9 +55,6 @@ impl TokenCursor<'_> {
 
     /// Parses SET, or SHOW of a setting.
     fn setting(&mut self) -> Result<Option<Statement>> {
-        if self.accept_all(&["SHOW", "dialect"]) {
-            return show("dialect", if self.postgres.is_some() { "postgres" } else { "classic" });
-        }
         if self.accept_all(&["SHOW", "timezone"]) || self.accept_all(&["SHOW", "TIME", "ZONE"]) {
             return show("TimeZone", self.postgres.clone().unwrap_or_default().zone());
         }
@@ -66,9 +63,8 @@ impl TokenCursor<'_> {
         }
 
         self.accept("SESSION");
-        let is_zone = self.accept_all(&["TIME", "ZONE"]) || self.accept("timezone");
-        if !is_zone && !self.accept("dialect") {
-            return Err(self.unexpected("SET can change only dialect and timezone"));
+        if !self.accept_all(&["TIME", "ZONE"]) && !self.accept("timezone") {
+            return Err(self.unexpected("SET can change only timezone"));
         }
         let _ = self.accept("TO") || self.accept_token(&Token::Eq);
         let value = match self.p.next_token().token {
@@ -77,15 +73,9 @@ impl TokenCursor<'_> {
             other => return Err(Error::invalid_arg(format!("SET takes a name, and not {other}"))),
         };
 
-        let dialect = match (is_zone, value.to_ascii_lowercase().as_str(), &self.postgres) {
-            (true, _, None) => {
-                return Err(Error::invalid_arg("the classic dialect is always in UTC"));
-            }
-            (true, "default" | "local", _) => Some(Postgres::default()),
-            (true, ..) => Some(Postgres::with_zone(&value)?),
-            (false, "postgres" | "default", current) => Some(current.clone().unwrap_or_default()),
-            (false, "classic", _) => None,
-            _ => return Err(Error::invalid_arg("the dialect must be postgres or classic")),
+        let dialect = match value.to_ascii_lowercase().as_str() {
+            "default" | "local" => Postgres::default(),
+            _ => Postgres::with_zone(&value)?,
         };
         Ok(Some(Statement::Set(dialect)))
     }

@@ -2,9 +2,9 @@
 
 use super::cursor::{TokenCursor, is_word, offset};
 use super::pipeline::ends_in_pipeline;
-use crate::syntax::{Kind, Parsed, Show, Statement, to_position};
+use crate::syntax::{Kind, Parsed, Show, Statement};
 use sqlparser::tokenizer::Token;
-use wellhead_base::Result;
+use wellhead_base::{Error, Result};
 use wellhead_expr::expr::text::valid_tokens;
 use wellhead_expr::types::nearest;
 
@@ -13,9 +13,7 @@ use wellhead_expr::types::nearest;
 pub enum Grammar {
     /// Every query is continuous.
     Application,
-    /// A query without EMIT is a one-off query.
-    Prompt,
-    /// As at the prompt, with sinks, PAUSE and RESUME.
+    /// A query without EMIT is a one-off query. It also has sinks, changes of rows, and PAUSE.
     Cluster,
     /// Those, SET and CREATE TEMPORARY.
     Connection,
@@ -24,6 +22,12 @@ pub enum Grammar {
 /// Parses statements that are separated by semicolons.
 pub fn parse_script(script: &str, grammar: Grammar) -> Result<Vec<Parsed>> {
     TokenCursor::new(script)?.statements(grammar)
+}
+
+/// Parses the statement of a catalog object. It may be classic, and must then not be planned.
+pub fn parse_stored(statement: &str) -> Result<Parsed> {
+    let mut statements = TokenCursor::stored(statement)?.statements(Grammar::Cluster)?;
+    statements.pop().ok_or_else(|| Error::invalid_arg("the stored statement is empty"))
 }
 
 /// Whether the text ends with a semicolon outside quotes, comments and pipelines. If not, a prompt
@@ -45,24 +49,19 @@ const STATEMENTS: [&str; 8] =
     ["CREATE", "SELECT", "INSERT", "SHOW", "DESCRIBE", "DROP", "EXPLAIN", "TERMINATE"];
 
 pub(super) const STORED_ONLY: &str = "it needs the cluster's catalog; run it on a connection";
+const CONNECTION_ONLY: &str = "only a connection changes rows";
 
 /// Statements of other databases, each with a hint.
-const UNSUPPORTED_STATEMENTS: [(&str, &str); 21] = [
+const UNSUPPORTED_STATEMENTS: [(&str, &str); 22] = [
     ("PAUSE", STORED_ONLY),
     ("RESUME", STORED_ONLY),
     ("SKIP", "it needs a connection; otherwise set the property dead.letter.skip"),
     ("REPLAY", "it needs a connection; otherwise set the property dead.letter.replay"),
-    ("UPDATE", "records are immutable; INSERT a row with the same key into the table"),
-    (
-        "DELETE",
-        "records are immutable; write a tombstone with INSERT INTO name (key) VALUES (...), or \
-         remove an event store's key with its method erase",
-    ),
-    ("MERGE", "INSERT into a table replaces the row with the same key"),
-    (
-        "TRUNCATE",
-        "CREATE OR REPLACE ... AS SELECT starts over, and `wellhead topic delete` removes a topic",
-    ),
+    ("UPDATE", CONNECTION_ONLY),
+    ("DELETE", CONNECTION_ONLY),
+    ("TRUNCATE", CONNECTION_ONLY),
+    ("MERGE", "use INSERT ... ON CONFLICT"),
+    ("REFRESH", "a materialized view is always up to date"),
     (
         "ALTER",
         "CREATE OR REPLACE redefines a stream or table, and `wellhead topic alter` changes \
@@ -86,15 +85,10 @@ const UNSUPPORTED_STATEMENTS: [(&str, &str); 21] = [
     ("LOAD", "`wellhead load FILE` loads files into topics"),
 ];
 
-/// The hints that differ in the dialect `postgres`.
-const UNSUPPORTED_IN_POSTGRES: [(&str, &str); 2] = [
-    ("MERGE", "use INSERT ... ON CONFLICT"),
-    ("REFRESH", "a materialized view is always up to date"),
-];
-
 impl TokenCursor<'_> {
     /// Stops after a SET, which may change how the rest is parsed.
     pub fn statements(&mut self, grammar: Grammar) -> Result<Vec<Parsed>> {
+        self.is_application = grammar == Grammar::Application;
         let mut found: Vec<Parsed> = Vec::new();
         loop {
             while self.accept_token(&Token::SemiColon) {}
@@ -107,7 +101,6 @@ impl TokenCursor<'_> {
             let (position, start) = (self.position(), self.location());
             let statement = match grammar {
                 Grammar::Application => self.statement(),
-                Grammar::Prompt => self.prompt_statement(),
                 Grammar::Cluster => self.cluster_statement(),
                 Grammar::Connection => self.connection_statement(),
             };
@@ -120,7 +113,7 @@ impl TokenCursor<'_> {
                 _ if !self.at_end() => {
                     return Err(self.unexpected("expected the end of the statement"));
                 }
-                _ if matches!(grammar, Grammar::Application | Grammar::Prompt) => None,
+                _ if self.is_application => None,
                 Token::EOF => script.get(offset(script, start)..),
                 _ => Some(self.text(start, self.location())),
             };
@@ -129,13 +122,14 @@ impl TokenCursor<'_> {
         }
     }
 
-    pub fn prompt_statement(&mut self) -> Result<Statement> {
-        self.one_off_query()?.map_or_else(|| self.statement(), Ok)
-    }
-
-    fn statement(&mut self) -> Result<Statement> {
+    /// Parses a statement that an application has too.
+    pub fn statement(&mut self) -> Result<Statement> {
         if self.at_query() {
             return Ok(Statement::Select(self.query()?));
+        }
+        let replace = self.accept_all(&["CREATE", "OR", "REPLACE", "QUERY"]);
+        if replace || self.accept_all(&["CREATE", "QUERY"]) {
+            return self.named_insert(replace);
         }
         if self.accept("CREATE") {
             return self.create();
@@ -147,7 +141,10 @@ impl TokenCursor<'_> {
             let in_parentheses = is_word(self.peek_second(), "SELECT")
                 && !matches!(self.p.peek_nth_token_ref(2).token, Token::Comma | Token::RParen);
             if (*self.peek() == Token::LParen && !in_parentheses) || self.at_word("VALUES") {
-                return self.values(into);
+                return Err(self.unexpected(
+                    "a continuous INSERT takes its rows and columns from a SELECT: name them there \
+                     with AS. INSERT ... VALUES needs a connection",
+                ));
             }
             return Ok(Statement::Insert { into, query: self.query()? });
         }
@@ -199,15 +196,12 @@ impl TokenCursor<'_> {
             return Ok(Statement::Drop { kind, name, if_exists, delete_topic });
         }
 
-        let own = UNSUPPORTED_IN_POSTGRES.iter().filter(|_| self.postgres.is_some());
-        if let Some((word, hint)) =
-            own.chain(&UNSUPPORTED_STATEMENTS).find(|(w, _)| self.at_word(w))
-        {
+        if let Some((word, hint)) = UNSUPPORTED_STATEMENTS.iter().find(|(w, _)| self.at_word(w)) {
             return Err(self.unexpected(format!("{word} is not supported: {hint}")));
         }
         let word = self.peek().to_string();
         let near = nearest(&word, &STATEMENTS).map_or_default(|n| format!("; did you mean {n}?"));
-        let changes = if self.postgres.is_some() { "UPDATE, DELETE, ALTER, SET, " } else { "" };
+        let changes = if self.is_application { "" } else { "UPDATE, DELETE, ALTER, SET, " };
         Err(self.unexpected(format!(
             "a statement begins with CREATE, SELECT, INSERT, {changes}SHOW, DESCRIBE, EXPLAIN, \
              TERMINATE or DROP{near}"
@@ -217,57 +211,6 @@ impl TokenCursor<'_> {
     pub fn accept_before_name(&mut self, words: &[&str]) {
         if matches!(self.peek_second(), Token::Word(_)) {
             let _ = words.iter().any(|w| self.accept(w));
-        }
-    }
-
-    fn values(&mut self, into: String) -> Result<Statement> {
-        let mut columns = None;
-        if self.accept_token(&Token::LParen) {
-            let mut names = Vec::new();
-            loop {
-                names.push(self.word("a column")?);
-                if !self.accept_token(&Token::Comma) {
-                    break;
-                }
-            }
-            self.expect_token(&Token::RParen)?;
-            columns = Some(names);
-            if self.at_word("SELECT") {
-                return Err(self.unexpected(
-                    "INSERT INTO ... SELECT takes its columns from the query: name them there \
-                     with AS",
-                ));
-            }
-        }
-
-        self.expect("VALUES")?;
-        let text = self.annotations();
-        let mut rows = Vec::new();
-
-        loop {
-            let at = self.location();
-            self.expect_token(&Token::LParen)?;
-            let mut row = Vec::new();
-            loop {
-                let tree = self.parse_expr()?;
-                let value = crate::bind::constant(&tree.e, &text);
-                row.push(value.map_err(|e| to_position(tree.at).annotate(&e))?);
-                if !self.accept_token(&Token::Comma) {
-                    break;
-                }
-            }
-            self.expect_token(&Token::RParen)?;
-
-            if let Some(n) = columns.as_ref().map(Vec::len).filter(|n| *n != row.len()) {
-                return Err(self.source.error(
-                    at,
-                    format!("{n} columns are named, and this row has {} values", row.len()),
-                ));
-            }
-            rows.push(row);
-            if !self.accept_token(&Token::Comma) {
-                return Ok(Statement::Values { into, columns, rows });
-            }
         }
     }
 }

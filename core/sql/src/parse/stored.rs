@@ -64,10 +64,6 @@ impl TokenCursor<'_> {
             return Ok(Statement::CreateSink(sink));
         }
 
-        let replace = self.accept_all(&["CREATE", "OR", "REPLACE", "QUERY"]);
-        if replace || self.accept_all(&["CREATE", "QUERY"]) {
-            return self.named_insert(replace);
-        }
         if self.accept_all(&["DROP", "SINK"]) {
             let if_exists = self.accept_all(&["IF", "EXISTS"]);
             return Ok(Statement::DropSink { name: self.name("a sink")?, if_exists });
@@ -113,7 +109,7 @@ impl TokenCursor<'_> {
         if changes && self.accept("EXPLAIN") {
             return Ok(Statement::DryRun(Box::new(self.cluster_statement()?)));
         }
-        self.prompt_statement()
+        self.one_off_query()?.map_or_else(|| self.statement(), Ok)
     }
 
     /// None for any other statement.
@@ -142,7 +138,7 @@ impl TokenCursor<'_> {
         Ok(Some(Statement::AlterOwner { kind, name, if_exists, owner }))
     }
 
-    fn named_insert(&mut self, replace: bool) -> Result<Statement> {
+    pub fn named_insert(&mut self, replace: bool) -> Result<Statement> {
         let if_not_exists = self.accept_all(&["IF", "NOT", "EXISTS"]);
         let (name, with) = (self.name("a query")?, self.options()?);
         ["AS", "INSERT", "INTO"].iter().try_for_each(|word| self.expect(word))?;

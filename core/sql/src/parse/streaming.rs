@@ -96,7 +96,7 @@ impl TokenCursor<'_> {
             let p = Parser::new(grammar(postgres.is_some()))
                 .with_recursion_limit(depth_max)
                 .with_tokens_with_locations(standard);
-            let mut rest = TokenCursor { source, p, script, postgres };
+            let mut rest = TokenCursor { source, p, script, postgres, is_application: false };
             let tree = rest.p.parse_statement();
             let tree = rest.parsed(tree)?;
             if rest.at_end() {

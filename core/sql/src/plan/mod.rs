@@ -27,7 +27,7 @@ pub use query::{
     SetOperation, SetOperator, Subquery, SubqueryKind, TimeWindow, WINDOW_MS_MAX,
     WINDOWS_PER_ROW_MAX,
 };
-pub use scalars::{arguments, conjunction, conjuncts, rewrite};
+pub use scalars::{arguments, conjunction, conjuncts, reads_clock, rewrite};
 
 use crate::Position;
 
@@ -36,8 +36,6 @@ use crate::Position;
 pub struct BoundQuery {
     pub query: Query,
     pub columns: Columns,
-    /// It has only the clauses of releases 0.1.0 and 0.2.0, whose column names then apply.
-    pub is_basic: bool,
     /// It calls `now()` or the like. `PROCTIME()`, which marks a lookup, does not count.
     pub reads_clock: bool,
     pub position: Position,

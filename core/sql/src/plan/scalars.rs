@@ -35,3 +35,9 @@ pub fn rewrite(e: &mut Expr, replace: &mut dyn FnMut(&Expr) -> Option<Expr>) {
         }
     }
 }
+
+pub fn reads_clock(e: &Expr) -> bool {
+    let mut found = false;
+    e.walk(&mut |part| found |= arguments(part, wellhead_expr::expr::PROCTIME).is_some());
+    found
+}

@@ -1,9 +1,9 @@
 //! Builds, nests and splits query blocks.
 
+use super::Rewriter;
 use super::references::{
     dependencies, grouped_ids, offered_by_first, read_by, results_mut, take_subqueries,
 };
-use super::{Rewriter, RuleVersion};
 use crate::plan::{
     Aggregate, AggregateCall, Body, ColumnId, FromItem, GroupBy, GroupKey, Item, Join, JoinKind,
     Located, Naming, Query, Select, Source, conjunction, conjuncts,
@@ -118,7 +118,6 @@ impl Rewriter<'_> {
 
     /// Moves FROM and WHERE to `inner`, from which the block then reads `ids`.
     fn separate(&mut self, select: &mut Select, inner: Select, ids: Vec<ColumnId>) -> Result<()> {
-        self.require(RuleVersion::V2)?;
         let (subqueries, mut read) = (select.subqueries.clone(), read_by(results_mut(select)));
         select.subqueries = take_subqueries(select, &mut read);
         let (from, joins, filter) =

@@ -30,7 +30,7 @@ pub fn scanned_columns(mut bound: BoundQuery) -> Result<BTreeMap<String, BTreeSe
         bound.query.output = select.items.iter().map(|item| item.id).collect();
     }
     (bound.query.limit, bound.query.offset) = (None, 0);
-    super::continuous(&mut bound, super::RuleVersion::V2)?;
+    super::continuous(&mut bound)?;
     let (mut open, mut scans) = (vec![&mut bound.query], BTreeMap::<_, BTreeSet<_>>::new());
     while let Some(query) = open.pop() {
         if let Body::Select(select) = &mut query.body {

@@ -15,7 +15,7 @@ use super::references::{
     ColumnSet, offered, offered_by_first, outer_references, reads_any, reads_only, results_mut,
     substitute, substitute_in_block,
 };
-use super::{Rewriter, RuleVersion, refusal};
+use super::{Rewriter, refusal};
 use crate::plan::{
     Body, ColumnId, Distinct, FromItem, Join, JoinKind, Query, Select, SetOperator, Source,
     arguments,
@@ -44,8 +44,7 @@ impl Rewriter<'_> {
         if references.is_empty() {
             return Ok(Vec::new());
         }
-        self.require(RuleVersion::V2)?;
-        if let Some((mut local, correlated)) = self.pull_up_filters(query) {
+        if let Some((mut local, correlated)) = Self::pull_up_filters(query) {
             let pairs = correlated.iter().map(|e| self.correlation_key(e, &references));
             if let Some(pairs) = pairs.collect::<Option<Vec<_>>>() {
                 let mut on = Vec::new();
@@ -72,13 +71,11 @@ impl Rewriter<'_> {
     }
 
     /// The query without the correlated conjuncts of WHERE, and these. None if others remain.
-    pub(super) fn pull_up_filters(&self, query: &Query) -> Option<(Query, Vec<Expr>)> {
+    pub(super) fn pull_up_filters(query: &Query) -> Option<(Query, Vec<Expr>)> {
         let mut query = query.clone();
         let references = outer_references(&mut query);
         let Body::Select(select) = &mut query.body else { return None };
-        if self.version >= RuleVersion::V2 {
-            normalize_block(select);
-        }
+        normalize_block(select);
         let all = conditions(select.filter.as_ref()).into_iter();
         let (correlated, local) = all.partition(|e| reads_any(e, &references));
         set_conditions(&mut select.filter, local, select.position);
@@ -89,9 +86,7 @@ impl Rewriter<'_> {
     /// equals at most one distinct inner value.
     pub(super) fn correlation_key(&self, e: &Expr, outer: &ColumnSet) -> Option<(Expr, Expr)> {
         let mut e = e.clone();
-        if self.version >= RuleVersion::V2 {
-            self.coerce_operands(&mut e);
-        }
+        self.coerce_operands(&mut e);
         match arguments(&e, "=")? {
             [a, b] | [b, a] if reads_only(a, outer) && !reads_any(b, outer) => {
                 self.have_one_type(a, b).then(|| (a.clone(), b.clone()))

@@ -1,9 +1,9 @@
 //! Reduces GROUPING SETS, ROLLUP and CUBE to one GROUP BY over a copy of each row per set, as
 //! Spark's Expand does.
 
+use super::Rewriter;
 use super::blocks::{block, join_unnest};
 use super::references::{results_mut, substitute};
-use super::{Rewriter, RuleVersion};
 use crate::SqlType;
 use crate::plan::{Body, Query, Select, SetOperation, SetOperator, Source};
 use std::mem::take;
@@ -15,7 +15,6 @@ impl Rewriter<'_> {
         let Body::Select(select) = &mut query.body else { return Ok(()) };
         let Some(group_by) = &mut select.group_by else { return Ok(()) };
         let Some(sets) = group_by.sets.take() else { return Ok(()) };
-        self.require(RuleVersion::V2)?;
         if sets.len() == 1 || group_by.window.is_some() || !sets.iter().any(Vec::is_empty) {
             return self.group_by_sets(select, &sets);
         }

@@ -3,7 +3,7 @@
 
 use super::blocks::{block, conditions, inputs_mut, set_conditions};
 use super::references::substitute;
-use super::{Rewriter, RuleVersion, refusal};
+use super::{Rewriter, refusal};
 use crate::SqlType;
 use crate::plan::{
     Body, ColumnId, Distinct, Frame, FrameBound, FrameUnits, JoinKind, Naming, Query, Select,
@@ -18,16 +18,12 @@ impl Rewriter<'_> {
     pub(super) fn rank_limits(&mut self, query: &mut Query) -> Result<()> {
         let Body::Select(select) = &mut query.body else { return Ok(()) };
         if let Distinct::On(keys) = select.distinct.clone() {
-            self.require(RuleVersion::V2)?;
             select.distinct = Distinct::No;
             let first = self.row_number(query, &keys)?.le(1);
             let select = block(query);
             set_conditions(&mut select.qualify, vec![first], select.position);
         }
         let (limit, offset) = (query.limit.take(), take(&mut query.offset));
-        if offset > 0 || limit.is_some() == query.order_by.is_empty() {
-            self.require(RuleVersion::V2)?;
-        }
         if offset > 0 && query.order_by.is_empty() && self.continuous {
             let why = "OFFSET without ORDER BY is not supported in a continuous query, whose rows \
                        have no order: add ORDER BY";
@@ -65,7 +61,6 @@ impl Rewriter<'_> {
         let mut keys: Vec<&mut Expr> = partition_by.iter_mut().collect();
         keys.extend(order_by.iter_mut().map(|key| &mut key.expr));
         if !can_rank_in_place(block(query), &keys) {
-            self.require(RuleVersion::V2)?;
             self.nest(query)?;
         }
         let select = block(query);
@@ -78,17 +73,17 @@ impl Rewriter<'_> {
     }
 
     /// Copies a reader's `WHERE rn <= 3` into QUALIFY. `bounds` read the query's output.
-    pub(super) fn push_rank_bounds(&self, query: &mut Query, bounds: &[Expr]) {
+    pub(super) fn push_rank_bounds(query: &mut Query, bounds: &[Expr]) {
         let Body::Select(select) = &mut query.body else {
-            return query.children_mut().into_iter().for_each(|q| self.push_rank_bounds(q, &[]));
+            return query.children_mut().into_iter().for_each(|q| Self::push_rank_bounds(q, &[]));
         };
-        let filters = [conditions(select.filter.as_ref()), self.qualify(select, bounds)].concat();
+        let filters = [conditions(select.filter.as_ref()), Self::qualify(select, bounds)].concat();
         let mut of_inputs = vec![filters.clone()];
         for join in &select.joins {
             let mut on = join.on.clone();
             on.retain(|_| !matches!(join.kind, JoinKind::Right | JoinKind::Full));
             on.sort_by_key(|e| arguments(e, "=").is_none());
-            if join.kind == JoinKind::Inner && self.version >= RuleVersion::V2 {
+            if join.kind == JoinKind::Inner {
                 of_inputs[0].extend(on.clone());
             }
             // Without some of its right rows, an ASOF JOIN would match others.
@@ -99,22 +94,19 @@ impl Rewriter<'_> {
                 continue;
             };
             let pairs = item.columns.iter().zip(&query.output);
-            let renames =
-                pairs.clone().any(|(a, b)| self.columns[*a].name != self.columns[*b].name);
-            let passes = item.window.is_none() && (!renames || self.version >= RuleVersion::V2);
+            let passes = item.window.is_none();
             bounds.retain(|e| passes && bounded(e).is_some_and(|id| item.columns.contains(&id)));
             let outputs: Vec<_> = pairs.map(|(outer, inner)| (*outer, inner.expr())).collect();
             bounds.iter_mut().for_each(|e| substitute(e, &outputs));
-            self.push_rank_bounds(query, &bounds);
+            Self::push_rank_bounds(query, &bounds);
         }
     }
 
     /// Adds the bounds on ranks to QUALIFY. Returns those on columns that the block only copies.
-    fn qualify(&self, select: &mut Select, bounds: &[Expr]) -> Vec<Expr> {
+    fn qualify(select: &mut Select, bounds: &[Expr]) -> Vec<Expr> {
         use WindowFunction::{DenseRank, Rank, RowNumber};
         let (mut limits, mut passed_on) = (Vec::new(), Vec::new());
         let copies = select.group_by.is_none() && select.windows.is_empty();
-        let expands_stars = select.joins.is_empty() || self.version >= RuleVersion::V2;
         for mut bound in bounds.iter().cloned() {
             let Some(item) = select.items.iter().find(|item| Some(item.id) == bounded(&bound))
             else {
@@ -125,7 +117,7 @@ impl Rewriter<'_> {
             let ranks = |call: &WindowCall| matches!(call.function, RowNumber | Rank | DenseRank);
             if select.windows.iter().any(|call| call.id == id && ranks(call)) {
                 limits.push(bound);
-            } else if copies && (expands_stars || !matches!(item.naming, Naming::Wildcard(_))) {
+            } else if copies {
                 passed_on.push(bound);
             }
         }

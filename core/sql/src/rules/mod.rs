@@ -1,10 +1,9 @@
 //! Rewrite rules, which reduce a bound plan to joins, aggregates, window functions and UNION ALL.
 //!
 //! The plan of a continuous query names its stores, and applications plan their text at every
-//! start. So the output of a released [`RuleVersion`] must never change: add a version instead.
+//! start. So the output of a released rule must never change.
 //!
-//! Version 1 has joins as written, UNION, ORDER BY with LIMIT, and IN, EXISTS and NOT EXISTS as
-//! conjuncts of WHERE. Version 2 has filter pushdown, column pruning and all of these rules:
+//! Beside filter pushdown and column pruning, these are the rules:
 //!
 //! | clause | becomes |
 //! |---|---|
@@ -46,36 +45,22 @@ use crate::Position;
 use crate::plan::{Body, BoundQuery, Columns, Query, Source};
 use wellhead_base::{Error, Result};
 
-/// A set of rules for continuous queries.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum RuleVersion {
-    /// Up to release 0.3.0: joins as written, Top-N, and IN and EXISTS as conjuncts of WHERE.
-    #[default]
-    V1 = 1,
-    /// All rules.
-    V2 = 2,
-}
-
-/// Rewrites a continuous query. Fails if it needs a rule that the version lacks.
-pub fn continuous(bound: &mut BoundQuery, version: RuleVersion) -> Result<()> {
-    let mut rewriter = Rewriter { columns: &mut bound.columns, version, continuous: true };
+pub fn continuous(bound: &mut BoundQuery) -> Result<()> {
+    let mut rewriter = Rewriter { columns: &mut bound.columns, continuous: true };
     rewriter.query(&mut bound.query)?;
-    rewriter.push_rank_bounds(&mut bound.query, &[]);
-    if version >= RuleVersion::V2 {
-        prune::columns(&mut bound.query);
-    }
+    Rewriter::push_rank_bounds(&mut bound.query, &[]);
+    prune::columns(&mut bound.query);
     Ok(())
 }
 
 /// Rewrites the subqueries, INTERSECT, EXCEPT and joins of a one-off query.
 pub fn one_off(bound: &mut BoundQuery) -> Result<()> {
     let columns = &mut bound.columns;
-    Rewriter { columns, version: RuleVersion::V2, continuous: false }.query(&mut bound.query)
+    Rewriter { columns, continuous: false }.query(&mut bound.query)
 }
 
 struct Rewriter<'a> {
     columns: &'a mut Columns,
-    version: RuleVersion,
     continuous: bool,
 }
 
@@ -91,17 +76,13 @@ impl Rewriter<'_> {
         let Body::Select(select) = &mut query.body else {
             return query.children_mut().into_iter().try_for_each(|child| self.query(child));
         };
-        if self.version >= RuleVersion::V2 {
-            predicates::normalize_block(select);
-        }
+        predicates::normalize_block(select);
         self.filter_outer_unnests(select)?;
         self.join_subqueries(select)?;
         if self.continuous {
             self.ensure_input(select);
         }
-        if self.version >= RuleVersion::V2 {
-            self.order_joins(select);
-        }
+        self.order_joins(select);
         for item in blocks::inputs_mut(select) {
             match &mut item.source {
                 Source::Query(query) => self.query(query)?,
@@ -122,20 +103,6 @@ impl Rewriter<'_> {
         self.rank_limits(query)?;
         self.separate_late_subqueries(query)?;
         self.expand_grouping_sets(query)
-    }
-
-    fn require(&self, version: RuleVersion) -> Result<()> {
-        self.version.require(version)
-    }
-}
-
-impl RuleVersion {
-    /// Fails if this version is older. The caller then plans with a later one.
-    pub fn require(self, version: RuleVersion) -> Result<()> {
-        if self >= version {
-            return Ok(());
-        }
-        Err(Error::invalid_arg(format!("the query needs rule version {}", version as u32)))
     }
 }
 

@@ -2,7 +2,7 @@
 //! then has empty lists, for which the outer UNNEST emits nulls.
 
 use super::references::substitute;
-use super::{Rewriter, RuleVersion, refusal};
+use super::{Rewriter, refusal};
 use crate::plan::{ColumnId, JoinKind, Select, Source, conjunction};
 use std::mem::take;
 use wellhead_base::Result;
@@ -24,7 +24,6 @@ impl Rewriter<'_> {
             if is_plain_join || join.on.iter().all(|e| *e == lit(true)) {
                 continue;
             }
-            self.require(RuleVersion::V2)?;
             let mut condition = conjunction(take(&mut join.on)).expect("it has a condition");
             let read = ColumnId::all_in(&condition);
             if let Some(subquery) = select.subqueries.iter().find(|s| read.contains(&s.id)) {

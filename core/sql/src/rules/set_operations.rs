@@ -1,7 +1,7 @@
 //! Reduces UNION, INTERSECT and EXCEPT to UNION ALL.
 
+use super::Rewriter;
 use super::blocks::{block, join_unnest, set_conditions};
-use super::{Rewriter, RuleVersion};
 use crate::SqlType;
 use crate::plan::{Body, Distinct, Query, SetOperator};
 use wellhead_base::Result;
@@ -25,7 +25,6 @@ impl Rewriter<'_> {
         if !matches!(operator, SetOperator::Intersect | SetOperator::Except) {
             return Ok(());
         }
-        self.require(RuleVersion::V2)?;
         (set.operator, set.all) = (SetOperator::Union, true);
         for ((_, row), side) in set.inputs.iter_mut().zip(0..) {
             row.extend([lit(1 - side), lit(side)]);

@@ -12,7 +12,7 @@ use super::references::{
     ColumnSet, dependencies, offered, offered_by_first, outer_references, read_by, reads_any,
     reads_only, substitute, substitute_in_block, take_subqueries,
 };
-use super::{Rewriter, RuleVersion, refusal};
+use super::{Rewriter, refusal};
 use crate::aggregate::family;
 use crate::plan::{
     Body, ColumnId, Distinct, Join, JoinKind, Query, Select, Source, Subquery, SubqueryKind,
@@ -47,10 +47,7 @@ impl Rewriter<'_> {
             self.ensure_input(select);
         }
         let at = &mut JoinCursor { select, next: 0 };
-        while let Some(join) = at.select.joins.get(at.next) {
-            if join.nearest.is_some() || matches!(join.kind, JoinKind::Semi | JoinKind::Anti) {
-                self.require(RuleVersion::V2)?;
-            }
+        while at.next < at.select.joins.len() {
             self.subqueries_of_join(at)?;
             self.lateral(at)?;
             at.next += 1;
@@ -87,7 +84,6 @@ impl Rewriter<'_> {
         if join.kind == JoinKind::Inner && join.nearest.is_none() && is_last {
             let moved: Vec<_> = join.on.extract_if(.., |e| reads_any(e, &ids)).collect();
             if !moved.is_empty() {
-                self.require(RuleVersion::V2)?;
                 add_filters(at.select, moved);
             }
         }
@@ -179,7 +175,6 @@ impl Rewriter<'_> {
                 self.semi_join(at, query, comparisons, false)?;
                 lit(true)
             }
-            _ if self.version < RuleVersion::V2 => return self.require(RuleVersion::V2),
             SubqueryKind::Scalar => self.scalar(at, query, at_most_one)?,
             SubqueryKind::Exists => self.exists(at, query)?,
             SubqueryKind::Any(comparisons) => self.any(at, &query, comparisons)?,
@@ -227,7 +222,7 @@ impl Rewriter<'_> {
             matches!(arguments(e, "="), Some([a, b]) if *b == id.expr() && self.have_one_type(a, b))
         });
         let (outer, name) = (outer_references(&mut query), at.qualifier());
-        match self.pull_up_filters(&query).filter(|_| is_plain || outer.is_empty()) {
+        match Self::pull_up_filters(&query).filter(|_| is_plain || outer.is_empty()) {
             Some((local, correlated)) => {
                 query = local;
                 by_equalities &=
@@ -245,10 +240,9 @@ impl Rewriter<'_> {
             (true, _) => JoinKind::Anti,
             // A row equals at most one of the distinct rows.
             (false, true) => JoinKind::Inner,
-            (false, false) => self.require(RuleVersion::V2).map(|()| JoinKind::Semi)?,
+            (false, false) => JoinKind::Semi,
         };
-        let is_distinct = by_equalities && (!anti || self.version >= RuleVersion::V2);
-        block(&mut query).distinct = if is_distinct { Distinct::Rows } else { Distinct::No };
+        block(&mut query).distinct = if by_equalities { Distinct::Rows } else { Distinct::No };
         self.join(at, kind, query, on, lit(true));
         Ok(())
     }

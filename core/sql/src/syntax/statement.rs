@@ -3,7 +3,7 @@
 use super::{Change, Query};
 use crate::{Position, Postgres, SqlType};
 use std::fmt;
-use wellhead_expr::expr::{Expr, Scalar};
+use wellhead_expr::expr::Scalar;
 
 /// One statement of a script.
 #[derive(Clone, Debug)]
@@ -48,11 +48,6 @@ pub enum Statement {
     Insert {
         into: String,
         query: Query,
-    },
-    Values {
-        into: String,
-        columns: Option<Vec<String>>,
-        rows: Vec<Vec<Expr>>,
     },
     /// A continuous query.
     Select(Query),
@@ -113,7 +108,7 @@ pub enum Statement {
         if_exists: bool,
         owner: Option<String>,
     },
-    /// DROP in the dialect `postgres`, which also deletes a topic that its CREATE has made.
+    /// DROP on a connection, which also deletes a topic that its CREATE has made.
     DropWithData {
         kind: Kind,
         name: String,
@@ -121,8 +116,8 @@ pub enum Statement {
         delete_topic: bool,
         cascade: bool,
     },
-    /// A connection's SET, with the dialect that results.
-    Set(Option<Postgres>),
+    /// A connection's SET, with the settings that result.
+    Set(Postgres),
     /// CREATE TEMPORARY, with its `Create` or the `Replace` of one. Only its connection knows it.
     Temporary(Box<Statement>),
 }
@@ -321,7 +316,7 @@ pub mod option {
     /// It is a table to its author, also if it only appends: CREATE MATERIALIZED VIEW, or CREATE
     /// TABLE without a key.
     pub const MATERIALIZED: &str = "MATERIALIZED";
-    /// The column list in the dialect `postgres`, for [`crate::parse::parse_constraints`].
+    /// The column list with its constraints, for [`crate::parse::parse_constraints`].
     pub const DECLARATION: &str = "DECLARATION";
     pub const ALL: [&str; 6] =
         [QUERY, COLUMNS, EVENT_TIME, WATERMARK_DELAY_MS, MATERIALIZED, DECLARATION];

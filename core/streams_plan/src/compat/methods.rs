@@ -1,15 +1,12 @@
-//! The methods of the released plan types, and what release 0.3 can run.
+//! The methods of the released plan types.
 
 use super::convert::same_op;
-use super::encoding::{Extension, split_name};
+use super::encoding::split_name;
 use super::json::JsonText;
 use super::released::{Checked, Node, NodeKind, NodeOp, Plan};
-use crate::{Agg, Diff, Kind, NodeId, Over, OverFunction, Rank, Source, TimeAttribute};
+use crate::{Diff, Kind, NodeId, Source, TimeAttribute};
 use std::collections::BTreeMap;
 use wellhead_base::{Error, Result};
-
-const NEW_AGGREGATES: [&str; 6] =
-    ["_covariance", "mode", "bit_and", "bit_or", "bit_xor", "single_value"];
 
 impl Plan {
     /// Reads the plan of a program's builder.
@@ -92,51 +89,12 @@ impl Plan {
         crate::Plan::from(self).time_attribute(node, column)
     }
 
-    /// Whether release 0.3 would reject the plan.
-    #[doc(hidden)]
-    pub fn has_extensions(&self) -> bool {
-        let is_extended = |n: &Node| split_name(n).1.is_some() || Extension::of(&n.op).is_some();
-        self.nodes.iter().any(is_extended) || crate::Plan::from(self).has_new_operators()
-    }
-
     /// The plan with the rules of release 0.3, where its statements have a meaning with them.
     #[doc(hidden)]
     pub fn with_released_rules(&self) -> Plan {
         let mut plan = self.clone();
         plan.nodes.iter_mut().for_each(|node| node.name = split_name(node).0.map(str::to_owned));
         plan
-    }
-
-    /// The JSON from which an application's name is derived. It is stable across releases.
-    #[doc(hidden)]
-    pub fn json_for_naming(&self) -> String {
-        let mut plan = self.with_released_rules();
-        for node in &mut plan.nodes {
-            if let NodeOp::Aggregate(aggregate) = &mut node.op {
-                aggregate.columns.iter_mut().for_each(|(_, a)| *a = a.for_naming());
-            }
-        }
-        plan.to_json()
-    }
-}
-
-impl crate::Plan {
-    /// Whether it has an aggregate, a window function or an UNNEST that release 0.3 lacks.
-    pub fn has_new_operators(&self) -> bool {
-        let Ok(checked) = self.check() else { return true };
-        let is_new = |agg: &Agg| NEW_AGGREGATES.contains(&agg.function.as_str());
-        self.nodes.iter().zip(&checked.of_plan).any(|(node, at)| match &node.op {
-            crate::NodeOp::Unnest(_) => checked.nodes[*at].shape == Kind::Table,
-            crate::NodeOp::Aggregate(a) => a.columns.iter().any(|(_, agg)| is_new(agg)),
-            crate::NodeOp::Rank(Rank { columns, .. })
-            | crate::NodeOp::Over(Over { columns, .. }) => {
-                columns.iter().any(|(_, function)| match function {
-                    OverFunction::Aggregate { agg, .. } => is_new(agg),
-                    other => !other.is_incremental(),
-                })
-            }
-            _ => false,
-        })
     }
 }
 

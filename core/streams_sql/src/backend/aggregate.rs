@@ -61,7 +61,7 @@ pub(super) fn aggregate(
         columns.push(("_rows".to_owned(), call("count", [])));
     }
 
-    scope.live.iter_mut().for_each(Vec::clear);
+    scope.live.clear();
     let read: Vec<Expr> = columns.iter().chain(&groups).map(|(_, e)| e.clone()).collect();
     scope.prune(plan, &mut from, &scope.all(), &read)?;
     let (node, columns) = compute_groups(plan, &from, &groups, columns);
@@ -78,8 +78,7 @@ pub(super) fn aggregate(
         emit: window::emit(block, window),
     };
     // The rewritten subqueries rely on the null group and on the row of an empty aggregate.
-    let push = if block.cx.has_all_rules() { Plan::push_required } else { Plan::push_standard };
-    let added = push(plan, NodeOp::Aggregate(op.clone()), vec![node]);
+    let added = plan.push_required(NodeOp::Aggregate(op.clone()), vec![node]);
     let (schema, table) = output(plan, added)
         .map_err(|e| invalid_column(plan, node, &op, &positions).unwrap_or_else(|| at_window(e)))?;
 

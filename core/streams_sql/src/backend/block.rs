@@ -32,11 +32,6 @@ pub(super) struct Results {
 }
 
 impl Block<'_> {
-    /// Whether an input is a subquery, a view or the like.
-    pub fn reads_query(&self) -> bool {
-        self.inputs.iter().any(|input| matches!(input, Input::Rows(rows) if rows.columns.is_some()))
-    }
-
     /// Whether one of the joins from `nth` on pads its left side with nulls.
     pub fn pads_left_side(&self, nth: usize) -> bool {
         self.select.joins[nth..].iter().any(|j| matches!(j.kind, JoinKind::Right | JoinKind::Full))

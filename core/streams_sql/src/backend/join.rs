@@ -10,7 +10,6 @@ use crate::plan::{HAS_SIDE, How, Join, JoinRules, Matches, NodeId, NodeOp, Plan,
 use crate::types::Schema;
 use wellhead_base::Result;
 use wellhead_sql::plan::{ColumnId, JoinKind, conjunction};
-use wellhead_sql::rules::SUBQUERY;
 
 pub(super) fn join(
     plan: &mut Plan,
@@ -102,9 +101,6 @@ pub(super) fn join(
     if let Some(when) = filter {
         clock::filter(plan, &mut at, when)?;
     }
-    if name.starts_with(SUBQUERY) {
-        scope.columns[right.columns].iter_mut().for_each(|column| column.unlisted = true);
-    }
     Ok(at)
 }
 
@@ -117,8 +113,7 @@ impl JoinPlanner<'_> {
         matches: &Matches,
         scope: &mut Scope<'_>,
     ) -> Result<()> {
-        let Some(live) = &mut scope.live else { return Ok(()) };
-        live.extend(self.residual.iter().flat_map(ColumnId::all_in));
+        scope.live.extend(self.residual.iter().flat_map(ColumnId::all_in));
         let mut read: (Vec<_>, Vec<_>) =
             self.keys.iter().map(|k| (k.left.clone(), k.right.clone())).unzip();
         if let Matches::AsOf { left, right, .. } = matches {
@@ -286,11 +281,9 @@ impl Joined<'_, '_> {
 
     fn right_key(&mut self, right: usize, value: &Expr) {
         let Expr::Col(field) = value else {
-            self.scope.columns[right].unlisted = !self.scope.separate_keys();
             return self.compute(right, if_present(&self.has_right, value));
         };
-        let (equal, separate) =
-            (self.scope.held_by(field, &self.left.columns), self.scope.separate_keys());
+        let equal = self.scope.held_by(field, &self.left.columns);
         let columns = &mut self.scope.columns;
         let name = columns[right].name.clone();
         let namesakes: Vec<_> =
@@ -300,23 +293,17 @@ impl Joined<'_, '_> {
             // The key is the value of a left expression, under the right column's name.
             None => columns[right].label = name,
             Some(left) if self.how == How::Outer => {
-                let merged = columns.len();
                 columns.push(Column {
                     binding: Binding::Field(field.clone()),
                     merges: Some([left, right]),
                     ..Column::new(None, "", if shared { &name } else { "" })
                 });
-                for column in namesakes.into_iter().chain(shared.then_some(right)) {
-                    columns[column].listed_as = Some(merged);
-                }
             }
-            Some(left) => {
-                columns[right].listed_as = (shared || !separate).then_some(left);
-                if self.how == How::Inner && (shared || !separate) {
-                    let label = columns[left].label.clone();
-                    columns[right].label = label;
-                }
+            Some(left) if self.how == How::Inner && shared => {
+                let label = columns[left].label.clone();
+                columns[right].label = label;
             }
+            Some(_) => {}
         }
         if self.how == How::Inner {
             columns[right].binding = Binding::Field(field.clone());

@@ -2,7 +2,7 @@
 
 use super::block::Block;
 use super::relation::checked;
-use super::scope::{Demand, Scope, stored_uuid, without_coalesce};
+use super::scope::{Scope, stored_uuid, without_coalesce};
 use super::{Relation, clock};
 use crate::expr::{Expr, PROCTIME, call, case, col, lit};
 use crate::plan::{How, Matches, NodeOp, Plan, TimeAttribute};
@@ -121,7 +121,6 @@ impl JoinPlanner<'_> {
 
         if let Strategy::Unbounded { ttl_ms } = &mut strategy {
             *ttl_ms = join.ttl_ms.or(*ttl_ms).or(self.clause.block.cx.ttl_ms);
-            scope.demands.borrow_mut().insert(Demand::StandardNames);
             // What WHERE removes need not be stored.
             self.left.filter(plan, &mut filters.clone(), scope)?;
             self.right.filter(plan, &mut filters.clone(), scope)?;
@@ -131,10 +130,10 @@ impl JoinPlanner<'_> {
             )));
         }
 
-        if cx.has_all_rules() && matches!(strategy, Strategy::Unbounded { .. }) {
+        if matches!(strategy, Strategy::Unbounded { .. }) {
             self.demote_constant_keys();
             self.filter_sides(plan, scope)?;
-        } else if cx.has_all_rules() && join.kind == JoinKind::Inner {
+        } else if join.kind == JoinKind::Inner {
             self.left.filter(plan, &mut self.residual, scope)?;
         }
         Ok(strategy)
@@ -142,10 +141,9 @@ impl JoinPlanner<'_> {
 
     /// Which matches a regular join emits. For ASOF JOIN, adds the compared values as fields.
     pub fn matches(&mut self, plan: &mut Plan, scope: &Scope<'_>) -> Result<Matches> {
-        let JoinClause { block, join, .. } = self.clause;
+        let join = self.clause.join;
         let Some(Expr::Call { name, args }) = &join.nearest else {
-            let marks =
-                block.cx.has_all_rules() && matches!(join.kind, JoinKind::Semi | JoinKind::Anti);
+            let marks = matches!(join.kind, JoinKind::Semi | JoinKind::Anti);
             return Ok(if marks { Matches::Exists } else { Matches::All });
         };
         if !self.residual.is_empty() {
@@ -197,9 +195,11 @@ impl JoinPlanner<'_> {
         for e in on {
             let key = match (arguments(e, "="), null_safe_operands(e)) {
                 (Some([a, b]), _) => self.key(a, b, scope)?,
-                (_, Some([a, b])) if self.clause.block.cx.has_all_rules() => self
-                    .key(a, b, scope)?
-                    .map(|key| JoinKey { null_safe: true, written: e.clone(), ..key }),
+                (_, Some([a, b])) => self.key(a, b, scope)?.map(|key| JoinKey {
+                    null_safe: true,
+                    written: e.clone(),
+                    ..key
+                }),
                 _ => None,
             };
             match key {
@@ -233,7 +233,7 @@ impl JoinPlanner<'_> {
             return Ok(None);
         }
         let type_of = |e| scope.declared.type_of(e).ok();
-        if self.clause.block.cx.has_all_rules() && type_of(l) != type_of(r) {
+        if type_of(l) != type_of(r) {
             return Ok(None);
         }
         let (left, right) = (scope.resolve(l)?, scope.resolve(r)?);
@@ -302,36 +302,26 @@ impl JoinPlanner<'_> {
         self.clause.join.grace_ms.unwrap_or(self.left.rows.grace_ms.max(self.right.rows.grace_ms))
     }
 
-    /// Whether a join by the right table's key gives the result that the statement means.
+    /// Whether a join of two tables by the right one's key gives the result that the statement means.
     fn can_look_up(&self, plan: &Plan) -> Result<bool> {
         let (left, right, how) = (&self.left.rows, &self.right.rows, self.clause.how());
-        if right.schema.key_len() == 0 && (!left.table || left.schema.key_len() == 0) {
+        // A stream's rows must also meet the table's later rows.
+        if !left.table || !right.table || left.schema.key_len() + right.schema.key_len() == 0 {
             return Ok(false);
         }
-        if !left.table || !right.table {
-            // A stream's rows must also meet what a subquery computes after them.
-            let revises = right.derived || self.clause.block.cx.avoids_lookups;
-            return Ok(right.table && !revises && how != How::Outer);
-        }
-        let has_all_rules = self.clause.block.cx.has_all_rules();
         let pairs = key_of(&left.schema).into_iter().zip(key_of(&right.schema));
         let matched = pairs.filter(|(l, r)| {
             self.keys.iter().any(|k| without_coalesce(&k.left) == l && k.right == *r)
         });
         let counts = [matched.count(), left.schema.key_len(), right.schema.key_len()];
         // Equal keys with a null do not match, and would need two rows for one key.
-        if how == How::Outer
-            && (has_all_rules || !self.residual.is_empty() || counts != [self.keys.len(); 3])
-        {
+        if how == How::Outer {
             return Ok(false);
         }
-        if has_all_rules && self.clause.block.cx.avoids_foreign_keys && counts != [counts[0]; 3] {
+        if self.clause.block.cx.avoids_foreign_keys && counts != [counts[0]; 3] {
             return Ok(false);
         }
 
-        if !has_all_rules && !self.clause.block.reads_query() && !left.derived {
-            return Ok(true);
-        }
         // The table-table join keeps windows forever, and needs inputs that change one at a time.
         let mut topics = Vec::new();
         for side in [left, right] {

@@ -1,13 +1,12 @@
 //! The continuous back end: chooses the operators, keys and field names for a bound query.
 //!
-//! Store names are hashes of these choices, so those of a released rule version never change.
+//! Store names are hashes of these choices, so the released ones never change.
 
 mod aggregate;
 mod block;
 pub(super) mod clock;
 mod join;
 mod join_strategy;
-mod naming;
 mod optimizer;
 mod over;
 mod project;
@@ -19,7 +18,6 @@ mod sets;
 mod source;
 mod time_bounds;
 mod unnest;
-mod versions;
 mod window;
 mod window_functions;
 
@@ -31,7 +29,6 @@ use super::Kind;
 use crate::expr::Expr;
 use crate::plan::Emit;
 use serde::{Deserialize, Serialize};
-use wellhead_sql::rules::RuleVersion;
 
 /// The stream without records that gives a bounded query of constants its task.
 pub(super) const NO_INPUT: &str = "__no_input";
@@ -54,28 +51,18 @@ pub(super) struct Context {
     pub nested: bool,
     /// The result reaches the target through a join, an aggregate or a union.
     pub combined: bool,
-    /// The statement is new since release 0.3.0 whatever its query, as a materialized view is.
-    pub is_new: bool,
-    /// A join of a stream and a table stores the stream, unless the statement asks for a lookup.
-    pub avoids_lookups: bool,
-    /// Unread columns are dropped before each join, also under rule version 1.
-    pub prunes_joins: bool,
-    /// Under rule version 2, two tables with different keys get a regular join.
+    /// The result is a materialized view, which applies its own LIMIT.
+    pub is_view: bool,
+    /// Two tables with different keys get a regular join.
     pub avoids_foreign_keys: bool,
     pub emit: Option<Emit>,
     pub ttl_ms: Option<i64>,
-    pub version: RuleVersion,
 }
 
 impl Context {
     /// Whether the result has to be a table.
     fn creates_table(self) -> bool {
         self.target == Some(Kind::Table) && !self.combined
-    }
-
-    /// Rule version 2. Its plans are released with their filter pushdown and pruning.
-    fn has_all_rules(self) -> bool {
-        self.version >= RuleVersion::V2
     }
 }
 

@@ -1,18 +1,13 @@
-//! Makes a plan cheaper, after `versions` has decided what its statement means.
+//! Plans a query, and then makes that plan cheaper.
 //!
 //! An optimization keeps the result and its names, and a lookup stays a lookup. It may change
 //! stores and internal topics, so an application records its [`OptimizerVersion`], and keeps it
 //! through upgrades and edits. The output of a released version never changes: add a version
 //! instead. An application's name is always the hash of its plan of version 0.
 //!
-//! Version 0 has no optimizations beyond those of the rule version. It is for programs, which plan
-//! before they connect. Version 1 has three, for tables without windows:
-//!
-//! | plan | optimization |
-//! |---|---|
-//! | a lookup | A stream's unread columns are dropped before they are repartitioned. |
-//! | an aggregate of a regular join of streams | The join stores only the columns that are read. |
-//! | an aggregate of a foreign-key join of tables | It becomes a regular join, which filters and prunes both sides first, and repartitions once instead of twice. |
+//! Version 0 has no optimizations beyond the rewrite rules. It is for programs, which plan before
+//! they connect. In version 1, a foreign-key join of tables below an aggregate becomes a regular
+//! join, which filters and prunes both sides first, and repartitions once instead of twice.
 //!
 //! These are left alone:
 //!
@@ -21,17 +16,14 @@
 //! - Windows and interval joins. Their late rows become dead letters with all of their columns.
 //! - A result that depends on the ids or the order of joined rows. Both follow from their hashes.
 
-use super::queries::QueryPlanner;
+use super::queries::plan_query;
 use super::relation::checked;
-use super::{Context, OptimizerVersion, Relation, versions};
-use crate::plan::properties::is_append_only;
-use crate::plan::{self, Checked, CheckedNode, Node, NodeKind, NodeOp, Plan, SourceKind};
+use super::{Context, OptimizerVersion, Relation};
+use crate::plan::{self, Checked, NodeKind, NodeOp, Plan, SourceKind};
 use crate::{Catalog, Kind};
 use std::collections::BTreeSet;
-use std::mem::discriminant;
 use wellhead_base::Result;
 use wellhead_sql::plan::BoundQuery;
-use wellhead_sql::rules::{self, RuleVersion};
 
 /// Adds the query's nodes to the plan. On error, the plan and the catalog are unchanged.
 pub(crate) fn query(
@@ -41,50 +33,27 @@ pub(crate) fn query(
     cx: Context,
 ) -> Result<Relation> {
     if catalog.optimizer < OptimizerVersion::CHEAPER_JOINS || cx.target != Some(Kind::Table) {
-        return versions::query(plan, catalog, bound, cx);
+        return plan_query(plan, catalog, bound, cx);
     }
     let (mut new_plan, mut new_catalog) = (plan.clone(), catalog.clone());
-    let rows = versions::query(plan, catalog, bound, cx)?;
-    let is_join = |node: &Node| matches!(node.op, NodeOp::Join(_) | NodeOp::UnboundedJoin(_));
-    if !plan.nodes.iter().any(is_join) || !rows.table || has_windows(plan) {
+    let rows = plan_query(plan, catalog, bound, cx)?;
+    let may_optimize = rows.table
+        && !has_windows(plan)
+        && checked(plan, rows.node).is_ok_and(|(was, _)| may_replace_foreign_key_joins(&was));
+    if !may_optimize {
         return Ok(rows);
     }
-    let Ok((was, _)) = checked(plan, rows.node) else { return Ok(rows) };
-
-    let prunes = catalog.rule_version == RuleVersion::V1;
-    let new = if prunes {
-        pruned(&mut new_plan, &mut new_catalog, bound, cx)
-    } else if may_replace_foreign_key_joins(&was) {
-        let cx = Context { avoids_foreign_keys: true, ..cx };
-        versions::query(&mut new_plan, &mut new_catalog, bound, cx)
-    } else {
-        return Ok(rows);
-    };
 
     // The planner derives names from the fields that it sees, so its result has to be compared.
-    if let Ok(new) = new
+    let cx = Context { avoids_foreign_keys: true, ..cx };
+    if let Ok(new) = plan_query(&mut new_plan, &mut new_catalog, bound, cx)
         && (&new.schema, &new.outputs, &new.time) == (&rows.schema, &rows.outputs, &rows.time)
-        && new_catalog.rule_version == catalog.rule_version
-        && let Ok((is, _)) = checked(&new_plan, new.node)
-        && (!prunes || is_safely_pruned(&was, &is))
+        && checked(&new_plan, new.node).is_ok()
     {
         (*plan, *catalog) = (new_plan, new_catalog);
         return Ok(Relation { node: new.node, ..rows });
     }
     Ok(rows)
-}
-
-fn pruned(
-    plan: &mut Plan,
-    catalog: &mut Catalog,
-    written: &BoundQuery,
-    cx: Context,
-) -> Result<Relation> {
-    let cx = Context { version: RuleVersion::V1, prunes_joins: true, ..cx };
-    let mut bound = written.clone();
-    rules::continuous(&mut bound, cx.version)?;
-    catalog.rule_version = cx.version;
-    QueryPlanner::new(plan, catalog, &bound).query(&bound.query, cx)
 }
 
 fn has_windows(plan: &Plan) -> bool {
@@ -95,48 +64,11 @@ fn has_windows(plan: &Plan) -> bool {
 }
 
 fn may_replace_foreign_key_joins(plan: &Checked) -> bool {
-    let joins = nodes_where(plan, &|kind| matches!(kind, NodeKind::ForeignResolve { .. }));
+    let is_join = |at: &usize| matches!(plan.nodes[*at].kind, NodeKind::ForeignResolve { .. });
+    let joins: BTreeSet<usize> = (0..plan.nodes.len()).filter(is_join).collect();
     // Another set of columns rebuilds a regular join of tables, so that must need no history.
     let reads_tables = plan.sources().all(|(_, source)| source.kind == SourceKind::Table);
     !joins.is_empty() && reads_tables && end_in_commutative_aggregates(plan, joins)
-}
-
-fn is_safely_pruned(was: &Checked, is: &Checked) -> bool {
-    let joins = nodes_where(was, &|kind| matches!(kind, NodeKind::Plan(NodeOp::UnboundedJoin(_))));
-    // A retraction finds its row by a hash of all columns, so an edit could not drop one in place.
-    let mut inputs = joins.iter().flat_map(|at| &was.nodes[*at].inputs);
-    let prunes_stores = inputs.all(|input| is_append_only(&was.nodes, input.node))
-        && !was.nodes.iter().any(has_other_store)
-        && end_in_commutative_aggregates(was, joins)
-        && has_same_operators(was, is);
-    (prunes_stores || differs_only_in_stream_columns(was, is))
-        && encoded_columns(is) < encoded_columns(was)
-}
-
-fn nodes_where(plan: &Checked, holds: &dyn Fn(&NodeKind) -> bool) -> BTreeSet<usize> {
-    (0..plan.nodes.len()).filter(|at| holds(&plan.nodes[*at].kind)).collect()
-}
-
-/// Whether it has a store that is no aggregate, regular join or source table.
-fn has_other_store(node: &CheckedNode) -> bool {
-    node.store.as_ref().is_some_and(|store| store.source.is_none())
-        && !matches!(node.kind, NodeKind::Plan(NodeOp::Aggregate(_) | NodeOp::UnboundedJoin(_)))
-}
-
-/// Whether the plans have the same operators, tables and stores, apart from projections of streams.
-fn differs_only_in_stream_columns(a: &Checked, b: &Checked) -> bool {
-    let [a, b] = [a, b].map(|plan| {
-        plan.nodes.iter().filter_map(|node| {
-            let op = if let NodeKind::Plan(op) = &node.kind { Some(op) } else { None };
-            let store = node.store.as_ref().map(|store| &store.name);
-            let is_stateless = node.shape == plan::Kind::Stream && store.is_none();
-            match op {
-                Some(NodeOp::Select { .. }) if is_stateless => None,
-                _ => Some((op, store, (!is_stateless).then_some(&node.schema))),
-            }
-        })
-    });
-    a.eq(b)
 }
 
 /// Whether all rows of these nodes end in aggregates that depend on neither their ids nor their
@@ -167,27 +99,6 @@ fn end_in_commutative_aggregates(plan: &Checked, mut reached: BTreeSet<usize>) -
         }
     }
     reached.is_disjoint(&plan.leaves())
-}
-
-/// Whether the plans have the same kinds of operators and the same keys, apart from projections.
-fn has_same_operators(a: &Checked, b: &Checked) -> bool {
-    let [a, b] = [a, b].map(|plan| {
-        plan.nodes.iter().filter_map(|node| {
-            let op = if let NodeKind::Plan(op) = &node.kind { Some(op) } else { None };
-            let kind = (discriminant(&node.kind), op.map(discriminant), node.store.is_some());
-            let is_projection = matches!(op, Some(NodeOp::Select { .. }));
-            (!is_projection).then_some((kind, node.shape, node.schema.key_len()))
-        })
-    });
-    a.eq(b)
-}
-
-/// The columns that are written to repartition topics, and to the stores of regular joins.
-fn encoded_columns(plan: &Checked) -> usize {
-    let encodes = |node: &&CheckedNode| {
-        matches!(node.kind, NodeKind::Move { .. } | NodeKind::Plan(NodeOp::UnboundedJoin(_)))
-    };
-    plan.nodes.iter().filter(encodes).map(|node| node.schema.len()).sum()
 }
 
 #[cfg(test)]

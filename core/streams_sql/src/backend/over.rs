@@ -15,7 +15,6 @@ use crate::plan::{
     Emit, Frame, NodeOp, Over, OverFunction, Plan, Rank, RankFunction, TimeAttribute,
 };
 use wellhead_base::{Error, Result};
-use wellhead_sql::rules::RuleVersion;
 
 /// Adds the window functions as fields, and makes `results` read them.
 pub(super) fn plan(
@@ -139,15 +138,13 @@ impl OverPlanner<'_> {
     fn add(&mut self, stage: &Stage) -> Result<()> {
         let window = &stage.calls[0];
         let strategy = self.strategy(stage)?;
-        if strategy == Strategy::Ranked && !self.at.table && stage.limit.is_none() {
-            self.cx.version.require(RuleVersion::V2)?;
-            if self.cx.target == Some(Kind::Stream) {
-                return Err(Error::invalid_arg(
-                    "this OVER is not supported in a stream, because it revises earlier results: \
-                     use CREATE TABLE, order by the event time with a frame that ends at the \
+        let revises = strategy == Strategy::Ranked && !self.at.table && stage.limit.is_none();
+        if revises && self.cx.target == Some(Kind::Stream) {
+            return Err(Error::invalid_arg(
+                "this OVER is not supported in a stream, because it revises earlier results: \
+                     use a materialized view, order by the event time with a frame that ends at the \
                      current row, bound the rank with QUALIFY, or partition by window_start",
-                ));
-            }
+            ));
         }
 
         let by = self.partition_columns(&window.partition)?;

@@ -26,9 +26,7 @@ pub(super) fn project(
     } else if block.cx.nested {
         subquery_columns(plan, &mut at, items)?;
     } else {
-        if scope.standard_names() || !(q.joins.is_empty() || q.group_by.is_some()) {
-            free_key_names(plan, &mut at, &mut items)?;
-        }
+        free_key_names(plan, &mut at, &mut items)?;
         at.rename_times(plan, &items)?;
         items.retain(|(name, e)| !(at.is_key(name) && *e == col(name)));
         if let Some((name, _)) = items.iter().find(|(name, _)| at.is_key(name)) {

@@ -1,23 +1,69 @@
 //! Walks the tree of queries, and plans the inputs of each before the query itself.
 
 use super::block::{Block, Input};
-use super::relation::unique;
+use super::relation::{checked, unique};
 use super::{Context, NO_INPUT, Relation, output, sets, window};
 use crate::expr::Expr;
-use crate::plan::{Emit, NodeOp, Plan};
+use crate::plan::{Emit, NodeOp, Plan, ROW_ID};
 use crate::{Catalog, Kind};
 use wellhead_base::{Error, Result};
 use wellhead_sql::plan::{
-    Body, BoundQuery, FromItem, JoinKind, Query, Select, SetOperator, Source,
+    Body, BoundQuery, Distinct, FromItem, JoinKind, Query, Select, SetOperator, Source,
 };
-use wellhead_sql::rules::{RuleVersion, SUBQUERY};
+use wellhead_sql::rules::{self, SUBQUERY};
 
 /// The maximum number of joins in a SELECT. Planning time is cubic in it.
 const JOINS_MAX: usize = 64;
 /// The maximum number of FROM items, including those that the rules add.
 const INPUTS_MAX: usize = 500;
 
-pub(super) struct QueryPlanner<'a> {
+/// Adds the query's nodes to the plan. On error, the plan and the catalog are unchanged.
+pub(super) fn plan_query(
+    plan: &mut Plan,
+    catalog: &mut Catalog,
+    bound: &BoundQuery,
+    cx: Context,
+) -> Result<Relation> {
+    let mut planned = on_copies(plan, catalog, bound, cx)?;
+    if cx.target == Some(Kind::Table)
+        && planned.2.is_key(ROW_ID)
+        && let Some(keyed) = rules::with_result_key(bound)
+    {
+        planned = on_copies(plan, catalog, &keyed, cx).unwrap_or(planned);
+    }
+
+    let mut rows;
+    (*plan, *catalog, rows) = planned;
+    rows.listed = Some(rows.columns().into_iter().map(|(_, field)| field).collect());
+    Ok(rows)
+}
+
+fn on_copies(
+    plan: &Plan,
+    catalog: &Catalog,
+    written: &BoundQuery,
+    cx: Context,
+) -> Result<(Plan, Catalog, Relation)> {
+    let (mut plan, mut catalog, mut bound) = (plan.clone(), catalog.clone(), written.clone());
+    rules::continuous(&mut bound)?;
+    let mut planner =
+        QueryPlanner { plan: &mut plan, catalog: &mut catalog, bound: &bound, inputs: 0 };
+    let rows = planner.query(&bound.query, cx)?;
+
+    let sorts = !written.query.order_by.is_empty()
+        && written.query.limit.is_none()
+        && !matches!(&written.query.body, Body::Select(s) if matches!(s.distinct, Distinct::On(_)));
+    if sorts && !rows.table && !cx.nested && cx.target.is_none() {
+        return Err(written.query.limit_position.annotate(&Error::invalid_arg(
+            "ORDER BY is not supported in a continuous query whose result is a stream: add LIMIT \
+             for a Top-N, or sort in a query without EMIT",
+        )));
+    }
+    checked(&plan, rows.node)?;
+    Ok((plan, catalog, rows))
+}
+
+struct QueryPlanner<'a> {
     plan: &'a mut Plan,
     catalog: &'a mut Catalog,
     bound: &'a BoundQuery,
@@ -25,11 +71,7 @@ pub(super) struct QueryPlanner<'a> {
 }
 
 impl<'a> QueryPlanner<'a> {
-    pub fn new(plan: &'a mut Plan, catalog: &'a mut Catalog, bound: &'a BoundQuery) -> Self {
-        QueryPlanner { plan, catalog, bound, inputs: 0 }
-    }
-
-    pub fn query(&mut self, q: &Query, mut cx: Context) -> Result<Relation> {
+    fn query(&mut self, q: &Query, mut cx: Context) -> Result<Relation> {
         let (emit, first_node) = (q.emit.map(Emit::from), self.plan.nodes.len());
         (cx.emit, cx.ttl_ms) = (emit.or(cx.emit), q.state_ttl_ms.map(|(ms, _)| ms).or(cx.ttl_ms));
         let rows = match &q.body {
@@ -120,7 +162,6 @@ impl<'a> QueryPlanner<'a> {
             Source::Query(q) => match &q.body {
                 // This needs no state, and the result stays a stream.
                 Body::Values(rows) if joins_stream && item.window.is_none() => {
-                    cx.version.require(RuleVersion::V2)?;
                     return Ok(Input::constants(rows));
                 }
                 _ => self.query(q, cx)?,
@@ -134,7 +175,7 @@ impl<'a> QueryPlanner<'a> {
         };
 
         // A change of a subquery has to revise the results of earlier rows, which no lookup does.
-        let is_subquery = cx.has_all_rules() && item.qualifier.starts_with(SUBQUERY);
+        let is_subquery = item.qualifier.starts_with(SUBQUERY);
         rows.derived |= cx.bounded || is_subquery;
         let is_constant =
             matches!(&item.source, Source::Query(q) if matches!(q.body, Body::Values(_)));
@@ -148,7 +189,6 @@ impl<'a> QueryPlanner<'a> {
     }
 
     fn values(&mut self, q: &Query, rows: &[Vec<Expr>]) -> Result<Relation> {
-        self.catalog.rule_version.require(RuleVersion::V2)?;
         let placeholder = self.catalog.contains(NO_INPUT).then_some(NO_INPUT);
         let anchor = self.any_source(&self.bound.query).or(placeholder).ok_or_else(|| {
             Error::invalid_arg("expected FROM: a continuous query reads a stream or table")

@@ -22,12 +22,10 @@ pub struct Relation {
     /// The name and field of each column of a query's result. The key has further fields if the
     /// query does not select them. None: each field is a column.
     pub columns: Option<Vec<(String, String)>>,
-    /// The field of each column of the bound query. The `*` of release 0.2.0 omits some join keys.
+    /// The field of each column of the bound query.
     pub outputs: Vec<Option<String>>,
     /// The fields that `*` lists of a statement's result. None: all of them.
     pub listed: Option<Vec<String>>,
-    /// Release 0.3.0 refused the statement, so `listed` is its select list.
-    pub is_new: bool,
     /// The statement computes it with an aggregate, a ranking or a join without time bounds.
     pub derived: bool,
     /// Its rows belong to windows.
@@ -48,7 +46,6 @@ impl Relation {
             grace_ms: 0,
             columns: None,
             listed: None,
-            is_new: false,
             derived: false,
             windowed: false,
             window_times: Vec::new(),

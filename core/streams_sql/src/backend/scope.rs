@@ -25,15 +25,9 @@ pub(super) enum Step {
     Join(usize),
 }
 
+/// Keep the column with this index at this step.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Demand {
-    /// Keep the column with this index at this step.
-    Keep(usize, Step),
-    /// Both sides' keys of a join are selected, so they need a name each.
-    SeparateKeys,
-    /// Releases 1 and 2 refused the query, so its columns are named as in standard SQL.
-    StandardNames,
-}
+pub(super) struct Demand(pub usize, pub Step);
 
 #[derive(Clone, PartialEq)]
 pub(super) enum Binding {
@@ -42,7 +36,7 @@ pub(super) enum Binding {
 }
 
 pub(super) struct Column {
-    /// None for the merged key of a FULL JOIN, and for a column that only `*` lists.
+    /// None for the merged key of a FULL JOIN.
     pub id: Option<ColumnId>,
     /// The alias of its stream.
     pub stream: String,
@@ -50,12 +44,8 @@ pub(super) struct Column {
     /// Its name in the result, unless AS gives one.
     pub label: String,
     pub binding: Binding,
-    /// `_offset` and the like, which `*` omits.
+    /// `_offset` and the like.
     pub metadata: bool,
-    /// A right key that `*` omits, although no other column has its value.
-    pub unlisted: bool,
-    /// For a join key: the column that `*` lists in its place.
-    pub listed_as: Option<usize>,
     /// For the merged key of a FULL JOIN: the left and the right key.
     pub merges: Option<[usize; 2]>,
     /// For the event time of a stream: by how much a joined row's event time can exceed it.
@@ -71,8 +61,6 @@ impl Column {
             label: name.to_owned(),
             binding: Binding::Field(name.to_owned()),
             metadata: false,
-            unlisted: false,
-            listed_as: None,
             merges: None,
             time_lag_ms: None,
         }
@@ -83,8 +71,8 @@ pub(super) struct Scope<'a> {
     pub columns: Vec<Column>,
     pub declared: &'a Columns,
     pub demands: &'a RefCell<BTreeSet<Demand>>,
-    /// The columns that later steps read, if the others are pruned.
-    pub live: Option<Vec<ColumnId>>,
+    /// The columns that later steps read. The others are pruned.
+    pub live: Vec<ColumnId>,
     /// The value of each group key, aggregate, window function and `unnest()`.
     pub computed: Vec<(ColumnId, Expr)>,
     /// The field that holds the value of PROCTIME().
@@ -106,16 +94,6 @@ impl<'a> Scope<'a> {
 
     pub fn all(&self) -> Range<usize> {
         0..self.columns.len()
-    }
-
-    /// Whether a join's right key has its own name and appears in `*`. Otherwise it shares the left
-    /// key's column, which the output schemas and store names of released programs depend on.
-    pub fn separate_keys(&self) -> bool {
-        !self.demands.borrow().is_empty()
-    }
-
-    pub fn standard_names(&self) -> bool {
-        self.demands.borrow().contains(&Demand::StandardNames)
     }
 
     /// The expression over the fields of the plan's current node.
@@ -182,7 +160,7 @@ impl<'a> Scope<'a> {
 
     fn is_live(&self, column: usize) -> bool {
         let Column { id, merges, .. } = &self.columns[column];
-        self.live.as_ref().zip(*id).is_some_and(|(live, id)| live.contains(&id))
+        id.is_some_and(|id| self.live.contains(&id))
             || merges.is_some_and(|sides| sides.iter().all(|side| self.is_live(*side)))
     }
 
@@ -194,9 +172,6 @@ impl<'a> Scope<'a> {
         columns: &Range<usize>,
         read: &[Expr],
     ) -> Result<()> {
-        if self.live.is_none() {
-            return Ok(());
-        }
         let mut kept = unchanged(rows.schema.value_fields());
         kept.retain(|(field, _)| {
             let held = self.held_by(field, columns);
@@ -219,7 +194,7 @@ impl<'a> Scope<'a> {
         match binding {
             Binding::Field(field) => Ok(col(field)),
             Binding::Dropped(step) => {
-                self.demands.borrow_mut().insert(Demand::Keep(column, *step));
+                self.demands.borrow_mut().insert(Demand(column, *step));
                 Err(Error::invalid_arg(format!("{stream}.{name} is not available here")))
             }
         }
@@ -234,8 +209,7 @@ impl<'a> Scope<'a> {
     /// Records that `step` drops a column. If the query needs it, binds it to a new field instead,
     /// which the caller has to add to `schema`.
     pub fn drop_or_keep(&mut self, column: usize, step: Step, schema: &Schema) -> Option<String> {
-        let needed =
-            self.is_live(column) || self.demands.borrow().contains(&Demand::Keep(column, step));
+        let needed = self.is_live(column) || self.demands.borrow().contains(&Demand(column, step));
         let Column { stream, name, .. } = &self.columns[column];
         let taken = |f: &str| schema.index(f).is_some() || !self.held_by(f, &self.all()).is_empty();
         let field = needed.then(|| unique(format!("_{stream}_{name}"), taken));

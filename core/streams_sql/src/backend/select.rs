@@ -3,21 +3,19 @@
 
 use super::block::{Block, Input, Results};
 use super::join_strategy::JoinClause;
-use super::scope::{Demand, Scope};
+use super::relation::unique;
+use super::scope::Scope;
 use super::window_functions;
-use super::{Relation, aggregate, clock, join, naming, over, project, source, unnest};
+use super::{Items, Relation, aggregate, clock, join, over, project, source, unnest};
 use crate::plan::{NodeOp, Plan};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use wellhead_base::{Error, Result};
-use wellhead_sql::plan::{ColumnId, Join, Located, Select, conjunction, conjuncts};
+use wellhead_sql::plan::{ColumnId, Join, Located, Naming, Select, conjunction, conjuncts};
 
 impl Block<'_> {
     pub fn plan(&self, plan: &mut Plan) -> Result<Relation> {
         let (nodes, demands) = (plan.nodes.len(), RefCell::new(BTreeSet::new()));
-        if self.cx.nested || self.cx.has_all_rules() || !self.bound.is_basic || self.reads_query() {
-            demands.borrow_mut().insert(Demand::StandardNames);
-        }
         // Each repetition adds a demand, of which there is at most one per column and step.
         loop {
             let known = demands.borrow().len();
@@ -44,7 +42,7 @@ impl Block<'_> {
         aggregate::define(self, &mut scope)?;
         let windows = window_functions::define(select, &mut scope)?;
         let unnests = unnest::define(select, &mut scope)?;
-        let (items, outputs) = naming::select_list(self, &scope)?;
+        let items = select_list(select, &scope)?;
         let qualify = select.qualify.as_ref().map(|e| scope.resolve(&e.expr)).transpose()?;
         let mut results = Results { items, qualify, windows, unnests };
         if let Some(group_by) = &select.group_by {
@@ -60,7 +58,7 @@ impl Block<'_> {
         unnest::in_select_list(plan, self, &mut at, &mut results)?;
         at = project::project(plan, self, at, &scope, results.items)?;
         let columns = at.columns();
-        at.outputs = outputs.into_iter().map(|i| Some(columns[i?].1.clone())).collect();
+        at.outputs = (0..select.items.len()).map(|i| Some(columns[i].1.clone())).collect();
         Ok(at)
     }
 
@@ -83,8 +81,7 @@ impl Block<'_> {
         scope.live = self.live_columns(0, filter.as_ref());
         let mut at = source::enter(plan, first, rows.clone(), scope)?;
         for (nth, join) in self.select.joins.iter().enumerate() {
-            if self.cx.has_all_rules()
-                && !self.pads_left_side(nth)
+            if !self.pads_left_side(nth)
                 && let Some(Located { expr, position }) = filter.take()
             {
                 let mut rest: Vec<_> = conjuncts(&expr).into_iter().cloned().collect();
@@ -107,14 +104,12 @@ impl Block<'_> {
         Ok(at)
     }
 
-    /// The columns that are read after some joins. None if nothing is pruned.
-    fn live_columns(&self, joins: usize, filter: Option<&Located>) -> Option<Vec<ColumnId>> {
-        (self.cx.has_all_rules() || self.cx.prunes_joins).then(|| {
-            let mut rest = Select { filter: filter.cloned(), ..self.select.clone() };
-            rest.joins.drain(..joins);
-            let read = rest.expressions_mut().into_iter().flat_map(|e| ColumnId::all_in(e));
-            read.chain(self.grouped_window.map(|window| window.time)).collect()
-        })
+    /// The columns that are read after some joins.
+    fn live_columns(&self, joins: usize, filter: Option<&Located>) -> Vec<ColumnId> {
+        let mut rest = Select { filter: filter.cloned(), ..self.select.clone() };
+        rest.joins.drain(..joins);
+        let read = rest.expressions_mut().into_iter().flat_map(|e| ColumnId::all_in(e));
+        read.chain(self.grouped_window.map(|window| window.time)).collect()
     }
 
     /// Adds a field with the wall clock, if the query calls PROCTIME() or now().
@@ -135,6 +130,22 @@ impl Block<'_> {
         scope.proctime = Some(at.unused("_proctime"));
         at.push(plan, NodeOp::ProcessingTime { column: scope.proctime.clone() })
     }
+}
+
+/// The value of each item, under a unique name.
+fn select_list(select: &Select, scope: &Scope<'_>) -> Result<Items> {
+    // Record the demands of all items at once, since each round plans the joins again.
+    for item in select.items.iter().filter(|item| !matches!(item.naming, Naming::Wildcard(_))) {
+        let _ = scope.resolve(&item.expr);
+    }
+
+    let mut items = Items::new();
+    for item in &select.items {
+        let is_taken = |name: &str| items.iter().any(|(other, _)| other == name);
+        let name = unique(scope.declared[item.id].name.clone(), is_taken);
+        items.push((name, scope.resolve(&item.expr)?));
+    }
+    Ok(items)
 }
 
 fn is_timed(join: &Join) -> bool {

@@ -1,7 +1,7 @@
 //! The columns of a stream or table in FROM or JOIN, with those of its records' metadata.
 
 use super::relation::checked;
-use super::scope::{Binding, Column, Scope, Step};
+use super::scope::{Binding, Scope, Step};
 use super::{Relation, output};
 use crate::expr::col;
 use crate::plan::{Kind, NodeId, NodeKind, NodeOp, Plan, TimeAttribute};
@@ -20,15 +20,12 @@ pub(super) fn enter(
 ) -> Result<Relation> {
     let (first, schema) = (scope.columns.is_empty(), relation.schema.clone());
     let times = relation.time_fields(plan, TimeAttribute::Event)?;
-    let (alias, start) = (&item.qualifier, scope.columns.len());
+    let alias = &item.qualifier;
     let ids = item.columns.iter().chain(item.window.iter().flat_map(|window| &window.bounds));
     for (id, field) in ids.zip(&relation.outputs) {
         if let Some(field) = field {
             scope.add(*id, alias, field).time_lag_ms = times.contains(field).then_some(0);
         }
-    }
-    if item.window.is_none() {
-        restore_released_star(alias, &relation, start, scope);
     }
 
     let has_origin = has_origin(plan, relation.node)?;
@@ -69,21 +66,6 @@ pub(super) fn enter(
     }
     relation.schema = output(plan, relation.node)?.0;
     Ok(relation)
-}
-
-/// Makes `*` list what a subquery's own `*` listed under rule version 1, where that differs from
-/// the binder's columns. Those begin at `start`.
-fn restore_released_star(alias: &str, relation: &Relation, start: usize, scope: &mut Scope<'_>) {
-    let Some(listed) = &relation.columns else { return };
-    let mut bound = scope.columns.split_off(start);
-    for (name, field) in listed {
-        let binding = Binding::Field(field.clone());
-        scope.columns.push(match bound.iter().position(|column| column.binding == binding) {
-            Some(at) => bound.remove(at),
-            None => Column { binding, ..Column::new(None, alias, name) },
-        });
-    }
-    scope.columns.extend(bound.into_iter().map(|column| Column { unlisted: true, ..column }));
 }
 
 /// Whether a node's rows still have the topic, partition and offset of their records.

@@ -16,7 +16,6 @@ use wellhead_base::{Error, Result};
 use wellhead_sql::plan::{
     ColumnId, Columns, FromItem, GroupWindow, Select, WindowTable, WindowTableKind, arguments,
 };
-use wellhead_sql::rules::RuleVersion;
 
 /// The last millisecond of a window.
 const WINDOW_TIME: &str = "window_time";
@@ -34,7 +33,6 @@ pub(super) fn table_functions(plan: &mut Plan, block: &mut Block<'_>) -> Result<
         let located = |e: Error| function.position.annotate(&e);
         use_descriptor(plan, input, item, function, &block.bound.columns).map_err(located)?;
         if input.table {
-            block.cx.version.require(RuleVersion::V2)?;
             assign_to_table(plan, input, item, function).map_err(located)?;
         } else if grouped {
             block.grouped_window = Some(function);
@@ -297,7 +295,6 @@ pub(super) fn before_aggregate(
             cumulate(plan, from, f, "_timestamp")?;
         }
         _ if from.table => {
-            block.cx.version.require(RuleVersion::V2)?;
             let time = time.map(|e| scope.resolve(&e)).transpose()?;
             return group_table(plan, from, time, window, groups).map(|()| None);
         }

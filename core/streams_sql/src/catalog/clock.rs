@@ -16,8 +16,6 @@ pub(super) enum ClockUse {
     Sampled,
     /// A subscription follows the clock if it can.
     Preferred,
-    /// A classic view does so if its result is a table anyway. Its readers may depend on that.
-    PreferredForTable,
     Required,
 }
 
@@ -28,21 +26,11 @@ impl Catalog {
         self.allows_clock_filters = true;
     }
 
-    pub(super) fn clock_use(
-        &self,
-        bound: &BoundQuery,
-        cx: Context,
-        is_postgres: bool,
-        is_view: bool,
-    ) -> ClockUse {
+    pub(super) fn clock_use(&self, bound: &BoundQuery, cx: Context) -> ClockUse {
         match cx.target {
             _ if !bound.reads_clock || cx.bounded || cx.describes => ClockUse::Sampled,
-            Some(Kind::Table) if is_postgres => ClockUse::Required,
-            None if is_postgres => ClockUse::Preferred,
-            // A query that release 0.4 has created keeps its plan.
-            _ if is_view && self.allows_clock_filters && !self.optimizer.is_default() => {
-                ClockUse::PreferredForTable
-            }
+            Some(Kind::Table) => ClockUse::Required,
+            None if !self.is_application => ClockUse::Preferred,
             _ => ClockUse::Sampled,
         }
     }
@@ -54,13 +42,9 @@ impl Catalog {
         cx: Context,
         clock: ClockUse,
     ) -> Result<Relation> {
-        let frozen = |catalog: &Catalog, plan: &Plan| {
-            backend::query(&mut plan.clone(), &mut catalog.clone(), &clock::freeze(bound), cx)
-        };
         let follows = match clock {
             ClockUse::Sampled => false,
             ClockUse::Preferred => true,
-            ClockUse::PreferredForTable => frozen(self, plan).is_ok_and(|rows| rows.table),
             ClockUse::Required if self.allows_clock_filters => true,
             ClockUse::Required => {
                 return Err(bound.position.annotate(&Error::invalid_arg(
@@ -68,15 +52,14 @@ impl Catalog {
                 )));
             }
         };
-        let following = Context { avoids_lookups: true, ..cx };
-        if follows && let Ok(rows) = backend::query(plan, self, &clock::follow(bound), following) {
+        if follows && let Ok(rows) = backend::query(plan, self, &clock::follow(bound), cx) {
             return Ok(rows);
         } else if clock != ClockUse::Required {
             return backend::query(plan, self, bound, cx);
         }
 
         // Any other error comes first.
-        frozen(self, plan)?;
+        backend::query(&mut plan.clone(), &mut self.clone(), &clock::freeze(bound), cx)?;
         Err(bound.position.annotate(&Error::invalid_arg(
             "a materialized view can use the clock only to compare it with a row's value in WHERE, \
              ON or HAVING, outside any window, as in at > now() - interval '1 hour': move other \

@@ -1,7 +1,7 @@
 //! The SQL types of the catalog's columns, and the catalog as the binder sees it.
 
 use super::{Catalog, CatalogObject, Entry, object};
-use crate::expr::{Expr, Signature};
+use crate::expr::Signature;
 use crate::logical_types::{LogicalTypes, type_of};
 use crate::plan::{NodeId, Plan, RecordDecoder, Sink, Source};
 use crate::statement::select_all;
@@ -54,18 +54,6 @@ impl Catalog {
         let plan = with_large_stack(|| wellhead_sql::bind(&all, self, Mode::Continuous))?;
         let columns = plan.query.output.iter().map(|id| plan.columns[*id].clone());
         Ok(columns.map(|column| (column.name, column.ty)).collect())
-    }
-
-    /// Like [`crate::encode_rows`], and converts the values of times and intervals.
-    pub fn encode_rows(
-        &self,
-        into: &str,
-        columns: Option<&[String]>,
-        rows: &[Vec<Expr>],
-    ) -> Result<Vec<EncodedRecord>> {
-        let o = &self.objects[self.object(into)?];
-        self.check_has_no_rules(into)?;
-        values::encode(&o.entry, &o.schema, &o.types, columns.or(o.listed.as_deref()), rows)
     }
 
     /// Encodes rows that have each field of the schema. With `deletes`, they are tombstones.

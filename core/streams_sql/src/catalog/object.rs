@@ -21,14 +21,14 @@ pub(super) struct CatalogObject {
     pub materialized: bool,
     /// The query of a view, or the one that adds computed columns.
     pub definition: Option<String>,
-    /// Its column list, if that is in the dialect `postgres`.
+    /// Its column list with its constraints. A classic declaration has none.
     pub declaration: Option<String>,
     pub types: LogicalTypes,
     /// The columns that are a `timestamptz`.
     pub instants: Vec<String>,
     /// The columns that `*` lists, unless it lists all in their order.
     pub listed: Option<Vec<String>>,
-    /// Release 0.3.0 refused its statement, and so every query that reads it.
+    /// True for the result of any query that this release has planned. Only 0.5.0 reads it.
     pub is_new: bool,
 }
 

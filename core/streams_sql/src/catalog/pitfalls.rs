@@ -1,15 +1,12 @@
 //! Warnings about continuous queries whose result differs from that of the same one-off query.
-//! Released applications keep their plans, so these statements are neither changed nor refused.
 
 use crate::Kind;
 use crate::backend::{self, Context, Relation};
 use crate::expr::{Expr, PROCTIME};
 use crate::plan::{NodeOp, Plan, Sink, sink_columns};
 use wellhead_sql::plan::{Body, BoundQuery, Distinct, arguments};
-use wellhead_sql::rules;
-use wellhead_sql::syntax::Query;
 
-/// The binder's warnings, and those about the clock and the order of rows.
+/// The binder's warnings, and those about the clock, lookups and ORDER BY.
 pub(super) fn of_query(
     bound: &BoundQuery,
     plan: &Plan,
@@ -49,13 +46,6 @@ pub(super) fn of_query(
                 .to_owned(),
         );
     }
-    if rules::inherit_order(&mut copy, false) {
-        warnings.push(
-            "a continuous query does not keep the order of a subquery or view: repeat its ORDER BY \
-             beside LIMIT, or inside the aggregate or OVER"
-                .to_owned(),
-        );
-    }
     warnings
 }
 
@@ -78,27 +68,6 @@ pub(super) fn looks_up_aggregate(plan: &Plan) -> bool {
         matches!((&node.op, &node.inputs[..]), (NodeOp::Join(_), &[left, right])
             if aggregates[right] && !is_table(left) && is_table(right))
     })
-}
-
-/// For a materialized view, whose nodes begin at `first_node`.
-pub(super) fn implicit_lookup(plan: &Plan, first_node: usize, query: &Query) -> Option<String> {
-    // The dialect `postgres` looks up only where the statement asks for it.
-    if !query.annotations.versions.is_empty() || query.annotations.postgres.is_some() {
-        return None;
-    }
-    let is_table = |node| backend::output(plan, node).is_ok_and(|(_, is_table)| is_table);
-    let table =
-        plan.nodes[first_node..].iter().find_map(|node| match (&node.op, &node.inputs[..]) {
-            (NodeOp::Join(join), &[left, right]) if !is_table(left) && is_table(right) => {
-                Some(join.prefix.trim_end_matches('_'))
-            }
-            _ => None,
-        })?;
-    Some(format!(
-        "the join looks up {table} once for each row of the stream, and misses its later rows and \
-         changes. An aggregate in the same view has every match; to confirm the lookup, write FOR \
-         SYSTEM_TIME AS OF PROCTIME()"
-    ))
 }
 
 /// About the selected columns that a record has neither in its key nor in its value.

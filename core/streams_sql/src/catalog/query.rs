@@ -1,6 +1,5 @@
 //! Adds queries to the plan: CREATE ... AS, and the nodes of the relations that they read.
 
-use super::basic::is_basic;
 use super::columns::{self, WithRankingKeys};
 use super::{Catalog, CatalogObject, Entry, pitfalls};
 use crate::backend::{self, Context, Relation};
@@ -49,12 +48,8 @@ impl Catalog {
             reject_limit(q)?;
         }
 
-        let cx = Context { grace_ms, target: Some(kind), is_new: is_view, ..Context::default() };
-        let first_node = plan.nodes.len();
+        let cx = Context { grace_ms, target: Some(kind), is_view, ..Context::default() };
         let PlannedQuery { rows: mut r, types, instants } = self.plan_query(plan, q, cx)?;
-        if is_view {
-            self.warnings.extend(pitfalls::implicit_lookup(plan, first_node, q));
-        }
         let kind = if is_view && !r.table { Kind::Stream } else { kind };
         match (kind, r.table) {
             (Kind::Stream, true) => r.node = plan.push(NodeOp::ToStream, vec![r.node]),
@@ -88,7 +83,7 @@ impl Catalog {
             instants,
             materialized: is_view,
             listed: r.listed,
-            is_new: r.is_new,
+            is_new: true,
             ..CatalogObject::new(entry, kind, r.schema)
         })
     }
@@ -100,16 +95,13 @@ impl Catalog {
         q: &Query,
         cx: Context,
     ) -> Result<PlannedQuery> {
-        let is_view = cx.is_new;
+        assert!(q.annotations.postgres.is_some(), "a classic statement is never planned");
         let mut bound = self.bind(q)?;
         // The reader of any other query applies its LIMIT.
-        if q.written_row_limit().is_some() && !is_view {
+        if q.written_row_limit().is_some() && !cx.is_view {
             bound.query.limit = None;
         }
         let inputs = self.with_view_inputs(q.relations.iter().map(|r| &r.name));
-        let is_new = cx.is_new || inputs.iter().any(|name| self.objects[self.indexes[name]].is_new);
-        let is_postgres = q.annotations.postgres.is_some();
-        let cx = Context { is_new: is_new || is_postgres, avoids_lookups: is_postgres, ..cx };
         let is_postgres_view = |name: &String| {
             self.definition_of(name).is_some_and(|view| wellhead_sql::is_postgres(view.text))
         };
@@ -117,10 +109,10 @@ impl Catalog {
         if cx.describes && inputs.iter().any(is_postgres_view) {
             bound = backend::clock::freeze(&bound);
         }
-        let clock = self.clock_use(&bound, cx, is_postgres, is_view);
+        let clock = self.clock_use(&bound, cx);
         let mut rows = with_large_stack(|| self.plan_with_clock(plan, &bound, cx, clock))
             .map_err(|e| locate(q, bound.columns.name_in_error(&e)))?;
-        if is_postgres && cx.target.is_some() {
+        if cx.target.is_some() {
             count_unstorable(plan, &mut rows)?;
         }
         self.warnings.extend(with_large_stack(|| Ok(pitfalls::of_query(&bound, plan, &rows, cx)))?);
@@ -132,14 +124,10 @@ impl Catalog {
     fn bind(&self, q: &Query) -> Result<BoundQuery> {
         let bind = || {
             let mut bound = wellhead_sql::bind(q, &WithRankingKeys(self), Mode::Continuous)?;
-            // This would change the plans of released queries, which get a warning instead.
-            if q.annotations.postgres.is_some() {
-                wellhead_sql::rules::inherit_order(&mut bound, false);
-            }
+            wellhead_sql::rules::inherit_order(&mut bound, false);
             Ok(bound)
         };
-        let bound = with_large_stack(bind).map_err(|e| locate(q, e))?;
-        Ok(BoundQuery { is_basic: is_basic(q), ..bound })
+        with_large_stack(bind).map_err(|e| locate(q, e))
     }
 
     /// A stream or table as a node of the plan.

@@ -6,7 +6,7 @@ use crate::plan::Plan;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use wellhead_base::{Error, Result};
-use wellhead_sql::parse::{Grammar, parse_script};
+use wellhead_sql::parse::parse_stored;
 use wellhead_sql::syntax::Statement;
 
 /// What an object has beside its [`Entry`], which cannot gain fields.
@@ -67,9 +67,7 @@ impl Catalog {
     /// zones. Returns that JSON text with those of its `statement`, or None if it lacks none.
     #[doc(hidden)]
     pub fn restore_types(exported: &str, statement: &str) -> Option<String> {
-        let parse = || parse_script(statement, Grammar::Application);
-        let script = wellhead_sql::with_large_stack(parse).ok()?;
-        let [parsed] = &script[..] else { return None };
+        let parsed = wellhead_sql::with_large_stack(|| parse_stored(statement)).ok()?;
         let Statement::Create { columns, .. } = parsed.statement.body() else { return None };
 
         let mut saved: SavedObject = serde_json::from_value(exported.parse().ok()?).ok()?;
@@ -84,15 +82,6 @@ impl Catalog {
             saved.details.types = types;
         }
         Some(serde_json::to_value(saved).ok()?.to_string())
-    }
-
-    /// Whether two exported objects differ only in that `old` knows no time zones, as in 0.4.0.
-    #[doc(hidden)]
-    pub fn lacks_only_zones(old: &str, new: &str) -> bool {
-        let (Ok(old), Ok(Value::Object(mut new))) = (old.parse::<Value>(), new.parse()) else {
-            return false;
-        };
-        new.remove("instants").is_some() && old == Value::Object(new)
     }
 
     /// Adds an exported object. It does no I/O.

@@ -129,6 +129,10 @@ impl Catalog {
             }
             Statement::Replace(s) => self.replace(plan, s),
             Statement::Insert { into, query } => self.insert(plan, into, query),
+            Statement::NamedInsert(query, _) if !query.with.is_empty() => {
+                Err(connection_only("an option of CREATE QUERY"))
+            }
+            Statement::NamedInsert(_, insert) => self.statement(plan, insert),
 
             Statement::Select(q) => {
                 reject_limit(q)?;
@@ -158,7 +162,6 @@ impl Catalog {
                 self.drop_object(*kind, name)
             }
 
-            Statement::Values { .. } => Err(connection_only("INSERT INTO ... VALUES")),
             Statement::OneOff { .. } => Err(connection_only("a one-off query")),
             Statement::Terminate(_) => Err(connection_only("TERMINATE")),
             _ => Err(Error::invalid_arg("this statement needs a connection")),

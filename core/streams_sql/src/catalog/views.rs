@@ -9,7 +9,7 @@ use crate::types::Schema;
 use std::collections::BTreeSet;
 use wellhead_base::{Error, Result};
 use wellhead_sql::parse::parse_constraints;
-use wellhead_sql::parse_query;
+use wellhead_sql::parse_definition;
 use wellhead_sql::syntax::Statement;
 
 /// The query that a name stands for.
@@ -51,19 +51,19 @@ impl Catalog {
             || object.is_some_and(|o| o.materialized && o.declaration.is_none())
     }
 
-    /// Its column list, if that is in the dialect `postgres`.
+    /// Its column list with its constraints. A classic declaration has none.
     #[doc(hidden)]
     pub fn declaration(&self, name: &str) -> Option<&str> {
         self.objects[self.index_of(name)?].declaration.as_deref()
     }
 
-    /// Only the dialect `postgres` applies defaults and constraints, and only to rows that end.
+    /// Defaults and constraints apply only to an INSERT that ends.
     pub(super) fn check_has_no_rules(&self, table: &str) -> Result<()> {
         let declared = self.declaration(table).map(parse_constraints).transpose()?;
         if declared.is_some_and(|constraints| constraints.has_rules()) {
             return Err(Error::invalid_arg(format!(
                 "this INSERT would bypass the defaults and constraints of {table}: run it on a \
-                 connection, in the dialect postgres and without EMIT"
+                 connection, without CREATE QUERY"
             )));
         }
         Ok(())
@@ -96,7 +96,7 @@ impl Catalog {
     /// Adds a declaration once its definition is known to be valid.
     pub(super) fn add_checked(&mut self, plan: &Plan, o: CatalogObject) -> Result<()> {
         if let Some(text) = &o.definition {
-            let (q, name) = (parse_query(text)?, &o.entry.name);
+            let (q, name) = (parse_definition(text)?, &o.entry.name);
             reject_limit(&q)?;
             if !o.is_view() && o.kind == Kind::GlobalTable {
                 return Err(Error::invalid_arg(

@@ -39,7 +39,7 @@ pub fn sql(data: &[u8]) {
 }
 
 fn parse_script(text: &str) -> wellhead::Result<Vec<Statement>> {
-    let script = wellhead_sql::parse::parse_script(text, Grammar::Prompt)?;
+    let script = wellhead_sql::parse::parse_script(text, Grammar::Cluster)?;
     Ok(script.into_iter().map(|parsed| parsed.statement).collect())
 }
 

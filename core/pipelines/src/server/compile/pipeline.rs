@@ -63,7 +63,6 @@ impl Compiler<'_> {
         let old = self.session.catalog.get(object.id);
         let running = self.sources_of(old.and_then(|old| old.job.as_ref()));
         old.iter().flat_map(|old| old.members()).for_each(|m| self.catalog.forget(&m.name));
-        self.catalog.plan_once();
         self.catalog.allow_clock_filters();
 
         let mut removed: Vec<_> =
