@@ -1,4 +1,4 @@
-//! Generates `docs/reference/functions.md` from the function table and the text in `reference.md`,
+//! Generates `docs/reference/functions.md` from the function table and the text in `reference.txt`,
 //! and checks that it is current.
 
 use super::{Function, TABLES, dates, time, time_pattern};
@@ -114,7 +114,7 @@ fn render() -> String {
     ];
     let engine_units = [accepts("date_trunc", &time::TRUNC), accepts("date_part", &time::PARTS)];
 
-    include_str!("reference.md")
+    include_str!("reference.txt")
         .replace("{sections}", &sections())
         .replace("{units}", &units.concat())
         .replace("{engine}", &format!("{HEADER}{engine}"))
