@@ -51,6 +51,29 @@ fn functions_work_in_every_clause() {
 }
 
 #[test]
+fn arguments_have_the_types_of_postgres() {
+    for (ty, argument, expected) in [
+        (Type::Int, "n / 2", json!(1)),
+        (Type::Int, "l[1]", json!(1)),
+        (Type::Int, "'7'", json!(7)),
+        (Type::Float, "n / 2.0", json!(1.5)),
+        (Type::Timestamp, "to_timestamp(n)", json!(3000)),
+        (Type::Timestamp, "_timestamp + INTERVAL '1 second'", json!(1000)),
+        (Type::Timestamp, "_timestamp AT TIME ZONE 'Asia/Tokyo'", json!(9 * 3_600_000)),
+        (Type::Timestamp, "TIMESTAMP '1970-01-01 00:00:01.0025'", json!(1002)),
+    ] {
+        let b = builder();
+        b.declare_function("same", std::slice::from_ref(&ty), ty.clone()).unwrap();
+        b.sql(&format!("CREATE STREAM out AS SELECT same({argument}) AS x FROM s")).unwrap();
+        let functions = Functions::default().with_scalar("same", |args, _| Ok(args[0].clone()));
+        let mut driver = TestDriver::new(&b.plan().unwrap(), functions).unwrap();
+        assert_eq!(result(&mut driver), Ok(expected), "{argument}");
+    }
+    // The result takes part in integer division.
+    assert_eq!(result(&mut start("scale(n) / 4 AS x FROM s", times(2)).unwrap()), Ok(json!(1)));
+}
+
+#[test]
 fn applications_do_not_share_functions() {
     let drivers = [2, 10].map(|factor| start("scale(n) AS x FROM s", times(factor)).unwrap());
     assert_eq!(drivers.map(|mut d| result(&mut d).unwrap()), [json!(6), json!(30)]);
@@ -64,6 +87,7 @@ fn mistakes_name_the_function() {
     for (call, functions, message) in [
         ("scale(n, n)", times(2), "takes 1 argument(s), not 2 (line 1"),
         ("scale(t)", times(2), "int is required"),
+        ("scale(1.5)", times(2), "int is required"),
         ("scale(n)", none(), "has no implementation"),
         ("scale(n)", none().with_scalar("Scale", |_, _| Err("no rate".into())), "failed: no rate"),
         ("scale(n)", none().with_scalar("Scale", |_, _| panic!("bug")), "panicked: bug"),

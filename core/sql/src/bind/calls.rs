@@ -6,16 +6,16 @@ use super::postgres_calls::statistic;
 use super::scope::{Binding, Clause};
 use super::zones::returns_instant;
 use super::{Binder, Mode, clauses};
-use crate::plan::reads_clock;
-use crate::plan::{Aggregate, AggregateCall, ColumnId, ForeignCall, SortKey};
+use crate::plan::{Aggregate, AggregateCall, ColumnId, ForeignCall, SortKey, reads_clock};
 use crate::syntax::{arguments_of, name_position};
 use crate::typing::{self, AggregateTyping, Typed, postgres};
 use crate::{FunctionKind, Position, SqlType, aggregate};
 use sqlparser::ast;
 use wellhead_base::error::Cause;
 use wellhead_base::{Error, Result};
+use wellhead_expr::Type;
 use wellhead_expr::expr::lambda::LAMBDA;
-use wellhead_expr::expr::{Expr, PROCTIME, Scalar, call, col, functions, lit};
+use wellhead_expr::expr::{Expr, PROCTIME, Scalar, Signature, call, col, functions, lit};
 
 const PARAMETER: &str = "_parameter";
 /// DataFusion's functions that give another value at each call.
@@ -34,8 +34,8 @@ impl Binder<'_> {
         self.check(clauses::function(f), position)?;
         if let Some(signature) = self.catalog.user_function(&name) {
             self.check(clauses::scalar_function(f), position)?;
-            let args = self.exprs(&arguments_of(f)?)?.into_iter().map(|arg| arg.expr);
-            return Ok(Typed::new(signature.call(args)?, signature.returns.into()));
+            let call = user_call(&signature, self.exprs(&arguments_of(f)?)?)?;
+            return Ok(Typed::new(call, signature.returns.into()));
         }
         if name == "user_function" {
             // The canonical text of a call has its signature.
@@ -376,4 +376,12 @@ fn no_function(name: &str) -> String {
     let known: Vec<&str> = scalars.chain(aggregate::FUNCTIONS).copied().collect();
     let near = wellhead_expr::types::nearest(name, &known).map(|n| format!("; did you mean {n}?"));
     format!("there is no function {name}{}", near.unwrap_or_default())
+}
+
+/// A user-defined function has the types of the builders, whose timestamps have milliseconds.
+fn user_call(signature: &Signature, args: Vec<Typed>) -> Result<Expr> {
+    signature.call(args.into_iter().enumerate().map(|(nth, arg)| match signature.args.get(nth) {
+        Some(Type::Timestamp) => postgres::to_classic(arg).expr,
+        _ => arg.expr,
+    }))
 }
