@@ -3,8 +3,8 @@
 //! The parser ends each text that it keeps with `USING DIALECT postgres [TIME ZONE 'name']`, so
 //! positions in errors stay valid. A stored text without that clause is from release 0.5.0 or
 //! earlier, and has the classic dialect. Nobody can write that any more: only
-//! [`crate::parse::parse_stored`] and [`crate::parse_definition`] read it. Of its queries, only plain
-//! views and computed columns are still bound, because they have no stored plan.
+//! [`crate::parse::parse_stored`] and [`crate::parse_definition`] read it. Of its queries, only
+//! plain views and computed columns are still bound, because they have no stored plan.
 
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 use std::sync::Arc;

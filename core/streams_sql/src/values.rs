@@ -4,7 +4,6 @@
 //! statement fails.
 
 use super::Entry;
-use crate::expr::Expr;
 use crate::format::Format;
 use crate::plan::{self, SourceKind};
 use crate::types::{Field, Schema, Type};
@@ -13,8 +12,6 @@ use arrow_array::{
 };
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
-use wellhead_sql::SqlType;
-use wellhead_sql::typing::{self, Typed};
 
 /// An encoded record with its optional event time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,15 +110,6 @@ pub(super) fn encode_cells(
     let written: Vec<EncodedRecord> = written.collect();
     check_round_trip(entry, schema, cells, &written, deletes)?;
     Ok(written)
-}
-
-pub(super) fn to_temporal(e: &Expr, from: &Type, to: &SqlType) -> Result<Option<Expr>> {
-    let from =
-        if *from == Type::Int && *to != SqlType::Date { SqlType::Duration } else { from.into() };
-    let applies =
-        matches!(to, SqlType::Date | SqlType::Time | SqlType::Duration | SqlType::Interval)
-            || matches!(to, SqlType::PgTimestamp | SqlType::PgTimestampTz | SqlType::PgInterval);
-    applies.then(|| Ok(typing::cast(Typed::new(e.clone(), from), to)?.expr)).transpose()
 }
 
 /// Decodes the records as the source would, and fails if a value changed.

@@ -1,7 +1,7 @@
 //! The names of a select list's columns.
 //!
-//! An expression has PostgreSQL's name. Readers of a stored classic view depend on the names of that
-//! dialect, of which some differ between continuous and one-off queries.
+//! An expression has PostgreSQL's name. Readers of a stored classic view depend on the names of
+//! that dialect, of which some differ between continuous and one-off queries.
 
 use super::scope::{self, Binding, WINDOW_BOUNDS};
 use super::{Binder, Mode};

@@ -1,5 +1,5 @@
-//! Binds the expressions whose syntax has another meaning in the dialect `postgres`, and names its
-//! columns. `typing::postgres` has the meaning of calls.
+//! Binds the expressions whose syntax has another meaning in a stored classic view, and gives
+//! columns PostgreSQL's names. `typing::postgres` has the meaning of calls.
 
 use super::Binder;
 use super::naming::function_name;
@@ -17,7 +17,7 @@ impl<'a> Binder<'a> {
         self.text.postgres.as_ref()
     }
 
-    /// None leaves the expression to the rules of both dialects.
+    /// None leaves the expression to the rules that a classic view has too.
     pub fn postgres_node(&mut self, pg: &Postgres, e: &E) -> Result<Option<Typed>> {
         if let Some(digits) = number(e) {
             return postgres::number(&digits).map(Some);
@@ -216,12 +216,10 @@ impl<'a> Binder<'a> {
         })
     }
 
-    /// Converts a column that the other dialect may have defined.
+    /// Converts a column between the types of PostgreSQL and those of a classic view or table.
     pub fn in_dialect(&self, column: Typed) -> Typed {
         match self.postgres() {
             Some(_) => postgres::from_classic(column),
-            // It describes the relation.
-            None if self.text.is_generated => column,
             None => postgres::to_classic(column),
         }
     }

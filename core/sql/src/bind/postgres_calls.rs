@@ -1,5 +1,5 @@
-//! The calls of the dialect `postgres` that stand for other syntax: aggregates that are made of
-//! others, set-returning functions, `ARRAY(query)`, and named arguments.
+//! The calls that stand for other syntax: aggregates that are made of others, set-returning
+//! functions, `ARRAY(query)`, and named arguments.
 
 use super::Binder;
 use super::from::Input;
@@ -160,7 +160,7 @@ impl Binder<'_> {
     }
 }
 
-/// The definition of an aggregate of two variables, in both dialects, by aggregates that retract.
+/// The definition of an aggregate of two variables, by aggregates that retract.
 pub(super) fn statistic(name: &str) -> Option<String> {
     if !["corr", "covar_", "regr_"].iter().any(|family| name.starts_with(family)) {
         return None;

@@ -1,4 +1,4 @@
-//! Column definitions in the dialect `postgres`.
+//! The keys, defaults and constraints of columns.
 //!
 //! The catalog keeps the text of a column list, and a statement that writes rows parses it again.
 

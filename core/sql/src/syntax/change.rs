@@ -1,4 +1,4 @@
-//! The statements of the dialect `postgres` that write rows, and the rules of a table's columns.
+//! The statements that write rows, and the rules of a table's columns.
 
 use super::{Annotations, Query};
 use crate::typing::postgres::Target;

@@ -61,7 +61,7 @@ impl Query {
 pub struct Annotations {
     /// The text to which positions refer.
     pub script: Arc<str>,
-    /// None in the classic dialect.
+    /// None in a stored text of the classic dialect.
     pub postgres: Option<crate::Postgres>,
     pub emit: Option<Emit>,
     pub state_ttl_ms: Option<(i64, Position)>,

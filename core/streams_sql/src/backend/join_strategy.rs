@@ -302,11 +302,15 @@ impl JoinPlanner<'_> {
         self.clause.join.grace_ms.unwrap_or(self.left.rows.grace_ms.max(self.right.rows.grace_ms))
     }
 
-    /// Whether a join of two tables by the right one's key gives the result that the statement means.
+    /// Whether a join of two tables by the right one's key gives the statement's result.
     fn can_look_up(&self, plan: &Plan) -> Result<bool> {
         let (left, right, how) = (&self.left.rows, &self.right.rows, self.clause.how());
         // A stream's rows must also meet the table's later rows.
         if !left.table || !right.table || left.schema.key_len() + right.schema.key_len() == 0 {
+            return Ok(false);
+        }
+        // Equal keys with a null do not match, and would need two rows for one key.
+        if how == How::Outer {
             return Ok(false);
         }
         let pairs = key_of(&left.schema).into_iter().zip(key_of(&right.schema));
@@ -314,10 +318,6 @@ impl JoinPlanner<'_> {
             self.keys.iter().any(|k| without_coalesce(&k.left) == l && k.right == *r)
         });
         let counts = [matched.count(), left.schema.key_len(), right.schema.key_len()];
-        // Equal keys with a null do not match, and would need two rows for one key.
-        if how == How::Outer {
-            return Ok(false);
-        }
         if self.clause.block.cx.avoids_foreign_keys && counts != [counts[0]; 3] {
             return Ok(false);
         }

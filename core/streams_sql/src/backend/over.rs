@@ -142,8 +142,8 @@ impl OverPlanner<'_> {
         if revises && self.cx.target == Some(Kind::Stream) {
             return Err(Error::invalid_arg(
                 "this OVER is not supported in a stream, because it revises earlier results: \
-                     use a materialized view, order by the event time with a frame that ends at the \
-                     current row, bound the rank with QUALIFY, or partition by window_start",
+                 use a materialized view, order by the event time with a frame that ends at the \
+                 current row, bound the rank with QUALIFY, or partition by window_start",
             ));
         }
 

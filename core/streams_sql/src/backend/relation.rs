@@ -22,7 +22,7 @@ pub struct Relation {
     /// The name and field of each column of a query's result. The key has further fields if the
     /// query does not select them. None: each field is a column.
     pub columns: Option<Vec<(String, String)>>,
-    /// The field of each column of the bound query.
+    /// The field of each column of the bound query. None if a window's bound hides the column.
     pub outputs: Vec<Option<String>>,
     /// The fields that `*` lists of a statement's result. None: all of them.
     pub listed: Option<Vec<String>>,

@@ -111,7 +111,7 @@ pub(super) fn source(
     };
     types.retain(|_, ty| !ty.is_physical());
     let instants = logical_types::instants(columns);
-    // The classic dialect lists the key first.
+    // The schema has the key first, and `*` has the declared order.
     let is_reordered =
         declaration.is_some() && definition.is_none() && !columns.is_sorted_by_key(|c| !c.key);
     let listed = is_reordered.then(|| columns.iter().map(|c| c.name.clone()).collect());

@@ -5,17 +5,18 @@
 
 use super::query::PlannedQuery;
 use super::{Catalog, CatalogObject, QueryResult, article};
-use crate::expr::col;
+use crate::expr::{Expr, col};
 use crate::logical_types::{LogicalTypes, type_of};
 use crate::names::find;
 use crate::plan::{NodeId, NodeOp, Plan, Sink};
 use crate::statement::reject_limit;
 use crate::types::{Field, Schema, Type};
-use crate::values::to_temporal;
 use crate::{Kind, backend};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
+use wellhead_sql::SqlType;
 use wellhead_sql::syntax::Query;
+use wellhead_sql::typing::{self, Typed};
 
 impl Catalog {
     pub(super) fn insert(
@@ -191,6 +192,16 @@ fn assign(
     }
     let (key, values) = columns.split_at(target.key_len());
     rows.reshape(plan, key, values)
+}
+
+/// Converts a value for a column of dates, times or intervals. A number is milliseconds.
+fn to_temporal(e: &Expr, from: &Type, to: &SqlType) -> Result<Option<Expr>> {
+    let from =
+        if *from == Type::Int && *to != SqlType::Date { SqlType::Duration } else { from.into() };
+    let applies =
+        matches!(to, SqlType::Date | SqlType::Time | SqlType::Duration | SqlType::Interval)
+            || matches!(to, SqlType::PgTimestamp | SqlType::PgTimestampTz | SqlType::PgInterval);
+    applies.then(|| Ok(typing::cast(Typed::new(e.clone(), from), to)?.expr)).transpose()
 }
 
 fn names(fields: &[Field]) -> Vec<String> {

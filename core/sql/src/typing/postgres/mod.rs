@@ -1,4 +1,4 @@
-//! The typing of the dialect `postgres`: an expression has PostgreSQL's value, or is refused.
+//! PostgreSQL's typing: an expression has the value that it has there, or is refused.
 //!
 //! A string literal takes the type that its place needs. A name that PostgreSQL lacks is a classic
 //! function, whose times are converted on the way in and out.
