@@ -10,9 +10,8 @@ use wellhead_sql::parse::{Grammar, parse_script};
 use wellhead_streams_engine::driver::TestDriver;
 use wellhead_streams_engine::ops::Functions;
 
-const SOURCES: &str = "CREATE STREAM s (n int, at timestamp);
-    CREATE TABLE t (id string KEY, n int, at timestamp)";
-const POSTGRES: &str = " USING DIALECT postgres";
+const SOURCES: &str = "CREATE STREAM s (n int, at timestamptz(3));
+    CREATE TABLE t (id string KEY, n int, at timestamptz(3))";
 const HOUR: i64 = 3_600_000;
 
 /// Whether a row's time passes at the current one.
@@ -35,26 +34,26 @@ const CONDITIONS: [(&str, Model); 9] = [
     }),
 ];
 
-fn view(query: &str, version: OptimizerVersion) -> Result<(Plan, Vec<String>)> {
+fn view(query: &str) -> Result<(Plan, Vec<String>)> {
     let mut catalog = Catalog::new();
-    for source in parse_script(SOURCES, Grammar::Prompt)? {
+    for source in parse_script(SOURCES, Grammar::Cluster)? {
         execute(&mut catalog, &source.statement)?;
     }
     catalog.allow_clock_filters();
     let create = parse_script(&format!("CREATE MATERIALIZED VIEW v AS {query}"), Grammar::Cluster)?;
-    let executed = execute_optimized(&mut catalog, &create[0].statement, version)?;
+    let executed = execute_optimized(&mut catalog, &create[0].statement, OptimizerVersion::NEWEST)?;
     Ok((executed.plan, executed.warnings))
 }
 
 fn explain(query: &str) -> String {
-    let (plan, _) = view(&format!("{query}{POSTGRES}"), OptimizerVersion::NEWEST).unwrap();
+    let (plan, _) = view(query).unwrap();
     crate::plan::Checked::of(&plan).unwrap().explain()
 }
 
 /// Compares a view's column `n` with the model after each record, tick and restart.
 fn check(items: &str, source: &str, (condition, passes): (&str, Model), seed: u64) {
-    let query = format!("SELECT {items} FROM {source} WHERE {condition}{POSTGRES}");
-    let (plan, warnings) = view(&query, OptimizerVersion::NEWEST).unwrap();
+    let query = format!("SELECT {items} FROM {source} WHERE {condition}");
+    let (plan, warnings) = view(&query).unwrap();
     assert_eq!(warnings, [""; 0], "{query}");
     let partitions = [(source.to_owned(), 2)].into();
     let mut driver = TestDriver::with_partitions(&plan, Functions::default(), &partitions).unwrap();
@@ -143,27 +142,7 @@ fn any_other_use_of_the_clock_is_refused() {
         "SELECT n FROM s WHERE at > now() OR at < now() - interval '1 day'",
         "SELECT count(*) FROM s WHERE at > now() GROUP BY TUMBLE('1 minute')",
     ] {
-        let error = view(&format!("{query}{POSTGRES}"), OptimizerVersion::NEWEST).unwrap_err();
+        let error = view(query).unwrap_err();
         assert!(error.message().contains("can use the clock only to compare"), "{query}: {error}");
-    }
-}
-
-#[test]
-fn an_aggregate_that_cannot_follow_the_clock_names_the_remedy() {
-    let query = "SELECT n FROM s GROUP BY n HAVING max(at) < now() - INTERVAL '1 minute'";
-    let error = view(query, OptimizerVersion::default()).unwrap_err();
-    assert!(error.message().contains("create a materialized view through a connection"), "{error}");
-}
-
-#[test]
-fn a_classic_view_follows_the_clock_only_if_it_is_a_new_table() {
-    let (new, old) = (OptimizerVersion::NEWEST, OptimizerVersion::default());
-    for (items, version, follows) in
-        [("count(*)", new, true), ("count(*)", old, false), ("n", new, false)]
-    {
-        let query = format!("SELECT {items} FROM s WHERE at > now() - INTERVAL '1 hour'");
-        let (plan, warnings) = view(&query, version).unwrap();
-        assert_eq!(plan.to_json().contains("clock_filter"), follows, "{query}");
-        assert_eq!(warnings.len(), usize::from(!follows), "{query}: {warnings:?}");
     }
 }

@@ -4,7 +4,7 @@ use super::{Session, run_json};
 use crate::parse_one;
 use crate::plan::released::{NodeOp, Plan};
 use serde_json::Value;
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use wellhead_streams_engine::driver::TestDriver;
 use wellhead_streams_engine::ops::Functions;
 
@@ -15,6 +15,8 @@ const SOURCES: &str = "
     CREATE TABLE paid (id string KEY, amount int);
     CREATE TABLE customers (cid string KEY, name string);
     CREATE GLOBAL TABLE people (cid string KEY, name string);";
+
+const LOOKUP: &str = "FOR SYSTEM_TIME AS OF PROCTIME()";
 
 /// Customer c2 has only null values, customer c3 does not exist, and neither does order o9.
 const RECORDS: [(&str, &str, &str); 10] = [
@@ -73,13 +75,13 @@ fn script_gives(script: &str, columns: &str, want: &str) {
 
 #[track_caller]
 fn gives(select: &str, columns: &str, want: &str) {
-    script_gives(&format!("CREATE STREAM out AS {select}"), columns, want);
+    script_gives(&format!("CREATE MATERIALIZED VIEW out AS {select}"), columns, want);
 }
 
 #[test]
 fn the_key_of_a_missing_table_row_is_null() {
     for join in [
-        "orders o LEFT JOIN customers c",
+        &format!("orders o LEFT JOIN customers {LOOKUP} c"),
         "orders o LEFT JOIN customers c GRACE '1s'",
         "orders o LEFT JOIN people c",
         "open o LEFT JOIN customers c",
@@ -114,12 +116,12 @@ fn either_key_of_a_full_join_may_be_null() {
 #[test]
 fn a_missing_key_matches_nothing_in_the_next_join() {
     let from = "FROM open o LEFT JOIN paid p ON o.id = p.id JOIN open again ON p.id = again.id";
-    gives(&format!("SELECT again.n AS m {from}"), "id,m", "o1,1");
+    gives(&format!("SELECT o.id, again.n AS m {from}"), "id,m", "o1,1");
 }
 
 #[test]
 fn a_new_key_keeps_the_old_one_as_a_column() {
-    let from = "FROM orders o JOIN customers c ON o.customer = c.cid";
+    let from = format!("FROM orders o JOIN customers {LOOKUP} c ON o.customer = c.cid");
     gives(&format!("SELECT * {from}"), "id,customer,cid,name", "o1,c1,c1,Ann o2,c2,c2,null");
     gives(&format!("SELECT c.cid, o.customer {from}"), "cid,customer", "c1,c1 c2,c2");
     gives(&format!("SELECT sum(n) AS s {from} GROUP BY o.id"), "id,s", "o1,1 o2,2");
@@ -131,14 +133,19 @@ fn a_new_key_keeps_the_old_one_as_a_column() {
         "o1,c1,c1,p1",
     );
     gives(
-        "SELECT * FROM payments p JOIN open o ON replace(pid, 'p', 'o') = o.id LEFT JOIN paid x \
-         ON o.id = x.id",
+        &format!(
+            "SELECT * FROM payments p JOIN open {LOOKUP} o ON replace(pid, 'p', 'o') = o.id
+             LEFT JOIN paid {LOOKUP} x ON o.id = x.id"
+        ),
         "pid,id,o_id",
         "p1,o1,o1 p2,o9,o2",
     );
     // The new key takes the name of another column.
     gives(
-        "SELECT p.id, o.id FROM payments p JOIN open o ON replace(pid, 'p', 'o') = o.id",
+        &format!(
+            "SELECT p.id, o.id FROM payments p JOIN open {LOOKUP} o
+             ON replace(pid, 'p', 'o') = o.id"
+        ),
         "id,o_id",
         "o1,o1 o9,o2",
     );
@@ -163,7 +170,10 @@ fn record_metadata_survives_tables_and_joins() {
     gives("SELECT sum(_offset) AS s FROM customers", "s", "3");
     gives("SELECT max(_offset) AS m FROM orders GROUP BY _topic", "m", "2");
     gives(
-        "SELECT _offset AS a, c._offset AS b FROM orders JOIN customers c ON customer = cid",
+        &format!(
+            "SELECT _offset AS a, c._offset AS b FROM orders JOIN customers {LOOKUP} c
+             ON customer = cid"
+        ),
         "a,b",
         "0,2 1,1",
     );
@@ -171,7 +181,7 @@ fn record_metadata_survives_tables_and_joins() {
         "SELECT _topic AS t, p._timestamp - o._timestamp AS lag FROM orders o JOIN payments p \
          WITHIN '1s' USING (id)",
         "t,lag",
-        "orders,3",
+        "orders,00:00:00.003",
     );
     let global = "SELECT c._offset FROM orders JOIN people c ON customer = cid";
     assert!(refusal(global).contains("_offset is not supported for the global table c"));
@@ -216,13 +226,12 @@ fn a_derived_stream_inherits_grace_and_event_time() {
          CREATE STREAM b AS SELECT at AS seen FROM a",
     );
     let count = "CREATE TABLE out AS SELECT count(*) AS n FROM b GROUP BY TUMBLE(seen, '1s')";
-    // At the prompt each query is a plan of its own.
-    let mut prompt = s.catalog().clone();
-    prompt.detach();
+    // On a connection, each query is a plan of its own.
+    let mut stored = s.catalog().clone();
+    stored.detach();
     let mut plan = Plan::default();
-    prompt.execute(&mut plan, &parse_one(count).unwrap()).unwrap();
-    let plan = plan.with_released_rules();
-    assert!(matches!(&plan.nodes[1].op, NodeOp::Aggregate(a) if a.grace_ms == 5000));
+    stored.execute(&mut plan, &parse_one(count).unwrap()).unwrap();
+    assert!(plan.nodes.iter().any(|n| matches!(&n.op, NodeOp::Aggregate(a) if a.grace_ms == 5000)));
     s.run(count).unwrap();
     let mut d = TestDriver::new(s.plan(), Functions::default()).unwrap();
     for at in [4000, 500] {
@@ -231,13 +240,18 @@ fn a_derived_stream_inherits_grace_and_event_time() {
     assert_eq!(d.read_all("out").len(), 2);
 }
 
-/// These hashes include the tags and markers, by which instances recognize the same topology.
+/// The first word and the statement of each line.
+fn pinned(file: &str) -> Vec<(String, String)> {
+    let text = file.replace("\n  ", " ");
+    let lines = text.lines().filter(|line| !line.starts_with('#'));
+    lines.map(|line| line.split_once(' ').unwrap()).map(|(a, b)| (a.into(), b.into())).collect()
+}
+
+/// The hashes include the tags and markers, by which instances recognize the same topology.
 #[test]
-fn statements_keep_the_plans_of_release_4() {
-    let cases = include_str!("../../streams/vectors/released_plans_4.txt").replace("\n  ", " ");
-    for line in cases.lines().filter(|line| !line.starts_with('#')) {
-        let (hash, text) = line.split_once(' ').unwrap();
-        let plan = session(text).plan().clone();
+fn statements_keep_their_released_plans() {
+    for (hash, text) in pinned(include_str!("../../streams/vectors/released_plans.txt")) {
+        let plan = session(&text).plan().clone();
         let got = wellhead_base::fnv::hash(&[plan.to_json().as_bytes()]);
 
         assert_eq!(format!("{got:016x}"), hash, "{text}: {}", plan.to_json());
@@ -245,15 +259,12 @@ fn statements_keep_the_plans_of_release_4() {
     }
 }
 
-/// A plan's JSON determines its stores, its repartition topics and its group at the prompt.
 #[test]
-fn correct_statements_keep_their_released_plans() {
-    let cases = include_str!("../../streams/vectors/released_plans.txt").replace("\n  ", " ");
-    for (hash, text) in
-        cases.lines().filter(|l| !l.starts_with('#')).filter_map(|l| l.split_once(' '))
-    {
-        let plan = session(text).plan().with_released_rules().to_json();
-        let got = wellhead_base::fnv::hash(&[plan.as_bytes()]);
-        assert_eq!(format!("{got:016x}"), hash, "{text}: {plan}");
+fn equivalent_statements_find_the_stores_of_classic_programs() {
+    for (names, text) in pinned(include_str!("../../streams/vectors/released_stores.txt")) {
+        let plan = crate::plan::Checked::of(session(&text).plan()).unwrap();
+        let stores = plan.nodes.iter().filter_map(|node| node.store.as_ref());
+        let found: BTreeSet<&str> = stores.map(|store| &*store.name).collect();
+        assert_eq!(found, names.split(',').collect(), "{text}");
     }
 }

@@ -56,13 +56,13 @@ impl Capture {
 #[test]
 fn logical_types_convert_to_the_declared_type() {
     for (column, ty, want) in [
-        ("day", "timestamp", "2023-11-14T00:00:00.000Z"),
+        ("day", "timestamp", "2023-11-14 00:00:00+00"),
         ("day", "string", "2023-11-14"),
         ("day", "int", "19675"),
-        ("at3", "timestamp", "2023-11-14T22:13:20.123Z"),
-        ("at6", "timestamp", "2023-11-14T22:13:20.123Z"),
+        ("at3", "timestamp", "2023-11-14 22:13:20.123+00"),
+        ("at6", "timestamp", "2023-11-14 22:13:20.123+00"),
         ("at6", "string", "2023-11-14T22:13:20.123456Z"),
-        ("zoned", "timestamp", "2023-11-14T22:13:20.123Z"),
+        ("zoned", "timestamp", "2023-11-14 22:13:20.123+00"),
         ("time3", "string", "12:34:56.789"),
         ("time6", "string", "12:34:56.789012"),
         ("zoned_time", "string", "10:34:56Z"),
@@ -73,19 +73,21 @@ fn logical_types_convert_to_the_declared_type() {
         ("free", "decimal(10,6)", "3.141590"),
         ("wide", "string", "123456789012345678901234567890123456789012.50000"),
         ("doc", "json", r#"{"a": [1, 2]}"#),
-        ("doc", "struct<a: list<float>>", r#"{"a":[1.0,2.0]}"#),
+        ("doc", "struct<a: list<float>>", r#"{"a": [1, 2]}"#),
         ("uid", "string", "00112233-4455-6677-8899-aabbccddeeff"),
         ("mood", "string", "ok"),
         ("bits", "int", "515"),
-        ("spot", "struct<y: float, x: float>", r#"{"y":2.0,"x":1.5}"#),
-        ("prices", "list<decimal(6,2)>", "[1.50,null]"),
-        ("days", "list<string>", r#"["1969-12-31"]"#),
-        ("tags", "map<string, string>", r#"{"a":"1"}"#),
+        ("spot", "struct<y: float, x: float>", r#"{"x": 1.5, "y": 2}"#),
+        ("prices", "list<decimal(6,2)>", "{1.50,NULL}"),
+        ("days", "list<string>", "{1969-12-31}"),
+        ("tags", "map<string, string>", r#"{"a": "1"}"#),
         ("ratio", "float", "NaN"),
     ] {
+        let has_no_text = ty.starts_with("struct") || ty.starts_with("map");
+        let value = if has_no_text { &format!("to_jsonb({column})") } else { column };
         for mut d in KINDS.in_all_formats(&format!(
             "CREATE STREAM t ({column} {ty}) WITH (FORMAT, strict = true);
-             CREATE STREAM out AS SELECT CAST({column} AS string) AS x FROM t"
+             CREATE STREAM out AS SELECT CAST({value} AS string) AS x FROM t"
         )) {
             assert_eq!(values(&mut d), json!([{"x": want}, {"x": null}]), "{column} {ty}");
         }
@@ -134,7 +136,7 @@ fn a_stream_with_op_has_a_row_for_every_event() {
          CREATE STREAM out AS SELECT concat(__op, price, '/', __before.price) AS x FROM t
          WHERE __source_table = 'orders'",
     ) {
-        let want = "r19.99/ c5.0/ c100.0/ u20.5/19.99 d5.0/5.0 d100.0/100.0 c100.0/ t/";
+        let want = "r19.99/ c5/ c100/ u20.5/19.99 d5/5 d100/100 c100/ t/";
         assert_eq!(values(&mut d), want.split(' ').map(|x| json!({"x": x})).collect::<Value>());
     }
 }

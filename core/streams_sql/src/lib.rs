@@ -8,9 +8,13 @@
 //! | `one_off`, `memory` | the input and the budget of a batch engine |
 //! | `build` | the Rust builder |
 
+#[cfg(test)]
+mod application_tests;
 mod backend;
 pub mod build;
 mod catalog;
+#[cfg(test)]
+mod classic_tests;
 #[cfg(test)]
 mod clock_tests;
 #[cfg(test)]

@@ -17,7 +17,7 @@ pub(super) fn values(d: &mut TestDriver) -> Value {
     let parse = |v: Vec<u8>| serde_json::from_slice(&v).unwrap();
     d.read_all("out").into_iter().map(|r| r.value.map_or(Value::Null, parse)).collect()
 }
-fn run(sql: &str, records: &[&str]) -> Value {
+pub(super) fn run(sql: &str, records: &[&str]) -> Value {
     let mut d = driver(sql);
     records.iter().for_each(|r| d.pipe("t", None, Some(r.as_bytes()), 1).unwrap());
     values(&mut d)
@@ -52,9 +52,10 @@ fn nested_values_round_trip_through_state() {
 #[test]
 fn members_and_elements_are_typed() {
     for (expr, want) in [
-        ("o.items[0].price * 2", json!(19.0)),
-        ("o.items[o.id - 1].sku", json!("a")),
-        ("m[2][0][-1]", json!(1.5)),
+        ("o.items[1].price * 2", json!(19.0)),
+        ("o.items[o.id].sku", json!("a")),
+        ("m[2][1][1]", json!(1.5)),
+        ("list_get(m[2][1], -1)", json!(1.5)),
         ("m[o.id]", json!(null)),
         ("length(m)", json!(2)),
         ("o ->> 'id'", json!("1")),
@@ -97,7 +98,8 @@ fn json_numbers_compare_and_aggregate_as_numbers() {
         .map(|(a, b)| format!(r#"{{"j":{{"a":{a},"b":{b}}}}}"#));
     for (kind, expr, want) in [
         ("STREAM", "j.a > j.b", json!([false, false, true, null])),
-        ("STREAM", "j.a IN (j.b)", json!([false, true, false, null])),
+        // As in PostgreSQL, the null of JSON is a value that differs from any number.
+        ("STREAM", "j.a IN (j.b)", json!([false, true, false, false])),
         ("STREAM", "j.a IS DISTINCT FROM j.b", json!([true, false, true, true])),
         ("STREAM", "greatest(j.a, j.b)", json!([10, 10, 100, 5])),
         ("TABLE", "max(j.a)", json!([100])),

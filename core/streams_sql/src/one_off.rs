@@ -84,7 +84,7 @@ mod tests {
     use wellhead_sql::syntax::Statement;
 
     fn parse(text: &str) -> wellhead_base::Result<Statement> {
-        Ok(wellhead_sql::parse::parse_script(text, Grammar::Prompt)?.remove(0).statement)
+        Ok(wellhead_sql::parse::parse_script(text, Grammar::Cluster)?.remove(0).statement)
     }
 
     fn tree(text: &str) -> (String, Vec<(i64, i64)>) {

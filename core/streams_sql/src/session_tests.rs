@@ -1,11 +1,12 @@
 //! Runs SQL statements in the test driver, and tests planning errors.
 
-use super::{QueryResult, Session, encode_rows, run_json};
+use super::{QueryResult, Session, run_json};
 use crate::build::{Builder, Rows, Source, To};
-use crate::parse_one;
+use crate::format::Format;
 use crate::plan::released::Plan;
 use crate::types::Type;
-use wellhead_sql::syntax::Statement;
+use arrow_array::Float64Array;
+use std::sync::Arc;
 use wellhead_streams_engine::driver::{Record, TestDriver};
 use wellhead_streams_engine::ops::Functions;
 
@@ -44,7 +45,7 @@ fn a_filter_and_new_columns() {
     );
     let mut d = TestDriver::new(s.plan(), Functions::default()).unwrap();
     clicks(&mut d, &[("a", 1, 10), ("b", 2, 20)]);
-    assert_eq!(texts(&mut d, "out"), [r#"null: {"who":"B","twice":4,"col2":2} @20"#]);
+    assert_eq!(texts(&mut d, "out"), [r#"null: {"who":"B","twice":4,"a":2} @20"#]);
 }
 
 #[test]
@@ -82,17 +83,24 @@ fn insert_into_an_existing_stream() {
 #[test]
 fn join_type_follows_the_inputs() {
     let cases = [
-        // A stream and a table: the stream is put under the table's key.
+        // A lookup puts the stream under the table's key.
         (
-            "SELECT u.name, c.n, u.id FROM clicks c LEFT JOIN users u ON c.user = u.id",
-            "select_key join select select",
+            "SELECT u.name, c.n, u.id FROM clicks c \
+             LEFT JOIN users FOR SYSTEM_TIME AS OF PROCTIME() u ON c.user = u.id",
+            "select_key join",
         ),
-        ("SELECT v.page, name FROM views v JOIN users u ON u.id = v.user", "join select"),
+        (
+            "SELECT v.page, name FROM views v JOIN users FOR SYSTEM_TIME AS OF PROCTIME() u \
+             ON u.id = v.user",
+            "join",
+        ),
+        // Without that clause, the stream is stored too.
+        ("SELECT v.page, name FROM views v JOIN users u ON u.id = v.user", "unbounded_join"),
         // A global table is looked up where the row is.
-        ("SELECT title, v.user FROM views v JOIN pages p ON v.page = p.path", "join select"),
+        ("SELECT title, v.user FROM views v JOIN pages p ON v.page = p.path", "join"),
         (
             "SELECT c.n, v.page FROM clicks c JOIN views v WITHIN '10s' ON c.user = v.user",
-            "select_key join select",
+            "select_key join",
         ),
         (
             "SELECT page, count(*) FROM clicks c JOIN views v WITHIN '10s' ON c.user = v.user \
@@ -104,14 +112,10 @@ fn join_type_follows_the_inputs() {
         let mut s = Session::new();
         s.run(SOURCES).unwrap();
         let a = s.run(text).unwrap_or_else(|e| panic!("{text}: {}", e.message()));
-        let words: Vec<&str> = s
-            .plan()
-            .with_released_rules()
-            .nodes
-            .iter()
-            .map(|n| n.op.word())
-            .filter(|w| !["stream", "table", "global"].contains(w))
-            .collect();
+        let operators = s.plan().nodes.iter().map(|n| n.op.word());
+        let is_listed =
+            |word: &&str| ["select_key", "join", "unbounded_join", "aggregate"].contains(word);
+        let words: Vec<&str> = operators.filter(is_listed).collect();
         assert_eq!(words.join(" "), want, "{text}");
         assert_eq!(a, [QueryResult::Query(s.plan().nodes.len() - 1)], "{text}");
     }
@@ -227,9 +231,9 @@ fn plan_and_catalog_as_json() {
     let second: serde_json::Value = serde_json::from_str(&second).unwrap();
     assert_eq!(
         second["answers"][0],
-        serde_json::json!({"made": {"name": "t", "node": 4}, "kind": "table"})
+        serde_json::json!({"made": {"name": "t", "node": 5}, "kind": "table"})
     );
-    assert_eq!(second["plan"]["nodes"].as_array().map(Vec::len), Some(6));
+    assert_eq!(second["plan"]["nodes"].as_array().map(Vec::len), Some(7));
     for (catalog, part) in [
         (r#"[{"name":"x","node":9}]"#, "no node 9"),
         (r#"[{"name":"x"}]"#, "neither"),
@@ -361,121 +365,63 @@ fn planning_errors_have_positions() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-#[test]
-fn values_become_records() {
+/// Encodes JSON rows for the stream or table `t`, as `key: value timestamp`.
+fn encoded(create: &str, rows: &[&str], deletes: bool) -> wellhead_base::Result<Vec<String>> {
     let mut s = Session::new();
-    s.run(SOURCES).unwrap();
-    s.run("CREATE TABLE per AS SELECT user, count(*) AS n FROM clicks GROUP BY user").unwrap();
-    let write = |name: &str, text: &str| {
-        let Statement::Values { columns, rows, .. } = parse_one(text).unwrap() else {
-            panic!("VALUES")
-        };
-        let (entry, _, schema) = s.catalog().find(name).unwrap();
-        encode_rows(entry, schema, columns.as_deref(), &rows).map(|w| {
-            let s = |b: &Option<Vec<u8>>| {
-                b.as_ref().map_or("null".to_owned(), |b| String::from_utf8_lossy(b).into_owned())
-            };
-            w.iter()
-                .map(|w| format!("{}: {} {:?}", s(&w.key), s(&w.value), w.timestamp))
-                .collect::<Vec<_>>()
-        })
-    };
+    s.run(create).unwrap();
+    let fields = s.catalog().find("t").unwrap().2.fields();
+    let rows: Vec<_> = rows.iter().map(|row| Some(row.as_bytes())).collect();
+    let columns = Format::Json.decoder(fields).unwrap().decode(&rows).columns;
+    let text =
+        |bytes: Option<Vec<u8>>| bytes.map_or("null".into(), |b| String::from_utf8(b).unwrap());
+    let records = s.catalog().encode_columns("t", &columns, deletes)?.into_iter();
+    Ok(records.map(|r| format!("{}: {} {:?}", text(r.key), text(r.value), r.timestamp)).collect())
+}
 
-    assert_eq!(
-        write(
-            "clicks",
-            "INSERT INTO clicks (user, n, ts) VALUES ('a', 1 + 1, '2024-01-01T00:00:01Z'), ('b', \
-             NULL, 5)"
-        )
-        .unwrap(),
-        [
-            r#"null: {"user":"a","n":2,"ts":1704067201000,"data":null} Some(1704067201000)"#,
-            r#"null: {"user":"b","n":null,"ts":5,"data":null} Some(5)"#
-        ]
-    );
-    assert_eq!(
-        write("users", "INSERT INTO users VALUES ('x', 'Xaver', 3)").unwrap(),
-        [r#"x: {"name":"Xaver","n":3} None"#]
-    );
-    assert_eq!(write("users", "INSERT INTO users (id) VALUES ('x')").unwrap(), ["x: null None"]);
-    assert_eq!(
-        write("users", "INSERT INTO users VALUES ('x', NULL, NULL)").unwrap(),
-        [r#"x: {"name":null,"n":null} None"#]
-    );
+const KEYED_STREAM: &str = "CREATE STREAM t (id string KEY, n int)";
+const TABLE: &str = "CREATE TABLE t (id string KEY, n int)";
+const TIMED_STREAM: &str = "CREATE STREAM t (n int, at timestamp) WITH (timestamp = 'at')";
 
-    for (text, part) in [
-        ("INSERT INTO users VALUES ('x')", "3 columns"),
-        ("INSERT INTO users (idd) VALUES ('x')", "did you mean \"id\"?"),
-        ("INSERT INTO users (id, n) VALUES ('x', 'many')", "not a valid value for the column n"),
+#[test]
+fn rows_become_records() {
+    for (create, row, deletes, expected) in [
+        (TIMED_STREAM, r#"{"at":5}"#, false, r#"null: {"n":null,"at":5} Some(5)"#),
+        (KEYED_STREAM, r#"{"id":"a"}"#, false, r#"a: {"id":"a","n":null} None"#),
+        (KEYED_STREAM, r#"{"n":5}"#, false, r#"null: {"id":null,"n":5} None"#),
+        (TABLE, r#"{"id":"a","n":3}"#, false, r#"a: {"id":"a","n":3} None"#),
+        (TABLE, r#"{"id":"a"}"#, false, r#"a: {"id":"a","n":null} None"#),
+        (TABLE, r#"{"id":"a"}"#, true, "a: null None"),
     ] {
-        let e = write("users", text).unwrap_err();
-        assert!(e.message().contains(part), "{}", e.message());
+        assert_eq!(encoded(create, &[row], deletes).unwrap(), [expected]);
     }
 }
 
-/// Inserted rows are readable: a stream keeps an all-null row, and an unreadable row is rejected.
 #[test]
-fn inserted_values_round_trip() {
-    let write = |create: &str, values: &str| {
-        let mut s = Session::new();
-        s.run(create).unwrap();
-        let Statement::Values { into, columns, rows } =
-            parse_one(&format!("INSERT INTO {values}")).unwrap()
-        else {
-            panic!("VALUES")
-        };
-        let (entry, _, schema) = s.catalog().find(&into).unwrap();
-        let text = |b: &Option<Vec<u8>>| {
-            b.as_ref().map_or("null".to_owned(), |b| String::from_utf8_lossy(b).into_owned())
-        };
-        let rows = encode_rows(entry, schema, columns.as_deref(), &rows)
-            .map_err(|e| e.message().to_owned())?;
-        Ok::<_, String>(
-            rows.iter()
-                .map(|w| format!("{}: {}", text(&w.key), text(&w.value)))
-                .collect::<Vec<_>>(),
-        )
-    };
-
-    let visits = "CREATE STREAM visits (who string KEY, minutes int)";
-    assert_eq!(
-        write(visits, "visits VALUES ('ann', 5), ('ann', NULL)").unwrap(),
-        [r#"ann: {"minutes":5}"#, r#"ann: {"minutes":null}"#]
-    );
-    assert_eq!(write(visits, "visits (minutes) VALUES (5)").unwrap(), [r#"null: {"minutes":5}"#]);
-    // Of a table a row with a key alone deletes it.
-    assert_eq!(
-        write("CREATE TABLE t (id string KEY, n int)", "t (id) VALUES ('a')").unwrap(),
-        ["a: null"]
-    );
-
-    for (create, values, part) in [
-        ("CREATE TABLE t (id string KEY, n int)", "t (n) VALUES (1)", "row 1 has no key"),
+fn a_row_that_would_not_be_read_back_is_refused() {
+    let cases: [(&str, &[&str], &str); 5] = [
+        (TABLE, &[r#"{"n":1}"#], "row 1 has no key"),
         (
-            "CREATE STREAM s (n string) WITH (format = 'text')",
-            "s VALUES ('a'), (NULL)",
-            "row 2 could not be read back from s",
+            "CREATE STREAM t (n string) WITH (format = 'text')",
+            &[r#"{"n":"a"}"#, "{}"],
+            "row 2 could not be read back from t",
         ),
         (
-            "CREATE STREAM s (n int) WITH (format = 'int64')",
-            "s VALUES (NULL)",
-            "row 1 could not be read back from s",
+            "CREATE STREAM t (n int) WITH (format = 'int64')",
+            &["{}"],
+            "row 1 could not be read back from t",
         ),
-        ("CREATE STREAM s (x float)", "s VALUES (CAST('NaN' AS float))", "column x"),
-        (
-            "CREATE STREAM s (n int, at timestamp) WITH (timestamp = 'at')",
-            "s (n) VALUES (1)",
-            "no event time",
-        ),
-        (
-            "CREATE STREAM s (at timestamp) WITH (timestamp = 'at')",
-            "s VALUES ('1969-12-31')",
-            "before 1970",
-        ),
-    ] {
-        let message = write(create, values).unwrap_err();
-        assert!(message.contains(part), "{create} {values}: {message}");
+        (TIMED_STREAM, &[r#"{"n":1}"#], "no event time"),
+        (TIMED_STREAM, &[r#"{"at":-1000}"#], "before 1970"),
+    ];
+    for (create, rows, part) in cases {
+        let error = encoded(create, rows, false).expect_err(create);
+        assert!(error.message().contains(part), "{create} {rows:?}: {error}");
     }
+
+    let nan = Arc::new(Float64Array::from(vec![f64::NAN]));
+    let s = session("CREATE STREAM t (x float)");
+    let error = s.catalog().encode_columns("t", &[nan], false).unwrap_err();
+    assert!(error.message().contains("column x"), "{error}");
 }
 
 /// Names keep their case and are found in any, as long as it is clear which one is meant.

@@ -77,26 +77,19 @@ fn a_statement_is_planned_or_refused_at_its_position() {
 }
 
 #[test]
-fn a_cross_product_gets_its_keys_unless_released_state_could_be_lost() {
-    let keyless_joins = |text: &str, is_stored: bool| {
-        let (mut catalog, mut plan) = (session().catalog().clone(), Plan::default());
-        if is_stored {
-            catalog.plan_once();
-        }
-        catalog.execute(&mut plan, &parse_one(text).unwrap()).unwrap();
-        let checked = plan.check().unwrap();
-        let joins = checked.nodes.iter().filter(|node| node.inputs.len() == 2);
-        (joins.filter(|node| node.located == Some(0)).count(), catalog.rule_version())
-    };
+fn a_cross_product_gets_its_keys_from_where() {
     for rest in [
         "t b WHERE (a.n = b.n AND a.k > 'x') OR (b.k > 'y' AND b.n = a.n)",
         "t b WHERE NOT (a.n <> b.n OR a.k < b.k)",
         "t b, t c WHERE a.n = c.n AND b.n = c.n",
     ] {
-        let count = |first: &str| format!("SELECT count(*) FROM {first} a, {rest}");
-        assert_eq!(keyless_joins(&count("t"), false), (0, 2), "{rest}");
-        assert_eq!(keyless_joins(&count("s"), true), (0, 2), "{rest}");
-        assert_eq!(keyless_joins(&count("s"), false), (1, 1), "{rest}");
+        for first in ["t", "s"] {
+            let mut session = session();
+            session.run(&format!("SELECT count(*) FROM {first} a, {rest}")).unwrap();
+            let checked = session.plan().check().unwrap();
+            let mut joins = checked.nodes.iter().filter(|node| node.inputs.len() == 2);
+            assert!(joins.all(|node| node.located != Some(0)), "{first} a, {rest}");
+        }
     }
 }
 
@@ -183,7 +176,7 @@ fn definitions_survive_export_and_the_bindings() {
 fn a_view_is_described_replaced_and_dropped() {
     let script = "CREATE OR REPLACE VIEW ranked AS SELECT n * 1.5 AS x, k AS id FROM t;
         DROP STREAM s; DESCRIBE ranked; DROP VIEW ranked; DROP TABLE t";
-    let columns = vec![("x".into(), "float".into()), ("id".into(), "string KEY".into())];
+    let columns = vec![("x".into(), "decimal(23,1)".into()), ("id".into(), "string KEY".into())];
     assert_eq!(session().run(script).unwrap()[2], QueryResult::Rows(columns));
 }
 

@@ -3,7 +3,7 @@
 use crate::{Session, expr, is_complete, parse_one, plan};
 use wellhead_base::Result;
 use wellhead_sql::parse::{Grammar, parse_script};
-use wellhead_sql::syntax::{Parsed, Statement};
+use wellhead_sql::syntax::{Action, NewRows, Parsed, Statement};
 
 fn parse(script: &str) -> Result<Vec<Parsed>> {
     parse_script(script, Grammar::Application)
@@ -47,8 +47,7 @@ fn syntax_errors_have_causes_and_positions() {
             "SELECT x FROM a WHERE x > 1 LIMIT y",
             &["LIMIT takes a whole number", "line 1, column 35"],
         ),
-        ("INSERT INTO s (a, b) VALUES (1)", &["2 columns are named", "1 values"]),
-        ("INSERT INTO s VALUES (a)", &["a value must be a constant"]),
+        ("INSERT INTO s VALUES (1)", &["VALUES needs a connection", "column 15"]),
         ("INSERT INTO s (a) SELECT a FROM t", &["name them there with AS"]),
         ("EXPLAIN DROP TABLE t", &["expected SELECT"]),
         ("SELECT x FROM a WHERE count(*) > 1", &["count() is an aggregate", "HAVING"]),
@@ -68,7 +67,7 @@ fn syntax_errors_have_causes_and_positions() {
         ("CREATE STREAM s (a money)", &["money", "is not a type"]),
         ("CREATE STREAM s (a int", &["expected )", "at the end"]),
         ("CREATE STREAM s", &["the columns of s in parentheses, or AS SELECT"]),
-        ("CREATE TABLE t (a int)", &["a table needs a key", "KEY"]),
+        ("CREATE GLOBAL TABLE t (a int)", &["a table needs a key", "KEY"]),
         ("CREATE STREAM s (a int) WITH (topic=b)", &["the option topic must be a constant"]),
         ("CREATE STREAM s (a int) WITH (topic='b', TOPIC='c')", &["given twice"]),
         ("CREATE STREAM s (a int) AS SELECT * FROM t", &["omit the column list"]),
@@ -85,11 +84,13 @@ fn syntax_errors_have_causes_and_positions() {
         ("SELECT x FROM a\nJOIN b ON unnest(x)", &["only allowed in", "line 2, column 11"]),
         ("SELECT x FROM a\nWHERE count(*) > 1", &["HAVING", "line 2, column 7"]),
         ("SELECT x FROM a GROUP BY x,\n  sum(y)", &["cannot be grouped by", "line 2, column 3"]),
-        ("INSERT INTO s VALUES (1,\n a)", &["a value must be a constant", "line 2, column 2"]),
-        ("CREATE TABLE t (id int NOT NULL)", &["the constraint NOT is not supported", "column 24"]),
+        (
+            "CREATE TABLE t (id int UNIQUE)",
+            &["the constraint UNIQUE is not supported", "column 24"],
+        ),
         ("CREATE TABLE t (id int, PRIMARY KEY (ident))", &["no column ident", "column 38"]),
-        ("CREATE MATERIALIZED VIEW v (x int)", &["expected AS", "column 28"]),
-        ("UPDATE t SET x = 1", &["UPDATE is not supported", "INSERT a row with the same key"]),
+        ("CREATE MATERIALIZED VIEW v (x int)", &["expected )", "column 31"]),
+        ("UPDATE t SET x = 1", &["UPDATE is not supported", "only a connection changes rows"]),
         ("DELETE FROM t", &["DELETE is not supported"]),
         ("BEGIN", &["no transactions"]),
     ];
@@ -110,20 +111,19 @@ fn every_expression_has_a_position() {
     let mut wrong = Vec::new();
     for e in [
         "at AT TIME ZONE 'Europe/Bern'",
-        "who SIMILAR TO 'a%'",
-        "(SELECT 1) ^ 1",
-        "(WITH t AS (SELECT 1) SELECT 1) ^ 1",
-        "(SELECT 1 UNION SELECT 2) ^ 1",
-        "[1, 2] ^ 1",
-        "[] ^ 1",
-        "ARRAY[1] ^ 1",
-        "(1, 2) ^ 1",
-        "EXISTS (SELECT 1) ^ 1",
-        "NOT EXISTS (SELECT 1) ^ 1",
+        "(SELECT 1) ^ who",
+        "(WITH t AS (SELECT 1) SELECT 1) ^ who",
+        "(SELECT 1 UNION SELECT 2) ^ who",
+        "[1, 2] ^ who",
+        "[] ^ who",
+        "ARRAY[1] ^ who",
+        "(1, 2) ^ who",
+        "EXISTS (SELECT 1) ^ who",
+        "NOT EXISTS (SELECT 1) ^ who",
         "x IN (SELECT 1, 2)",
         "x + 1 IN (SELECT 1, 2)",
         "x COLLATE y",
-        "OVERLAY(a PLACING b FROM 1) ^ 1",
+        "OVERLAY(a PLACING b FROM 1) ^ who",
         "random()",
         "x IS NORMALIZED",
         "x = ANY (y)",
@@ -135,17 +135,17 @@ fn every_expression_has_a_position() {
         "CAST(CAST(x AS int) AS money)",
         "x::money",
         "lowr(x)",
-        "x ^ 1",
-        "(x) ^ 1",
-        "- x ^ 1",
-        "INTERVAL '1 month' ^ 1",
+        "x ^ who",
+        "(x) ^ who",
+        "- x ^ who",
+        "INTERVAL '1 month' ^ who",
         "DATE 'noon'",
         "TIMESTAMP 'noon'",
         "a.lower(x)",
-        "ntile(2) OVER () ^ 1",
+        "ntile(2) OVER () ^ who",
         "median(DISTINCT x)",
-        "EXTRACT(fortnight FROM x) ^ 1",
-        "TRIM(BOTH 'x' FROM y) ^ 1",
+        "EXTRACT(fortnight FROM x) ^ who",
+        "TRIM(BOTH 'x' FROM y) ^ who",
         "CEIL(x TO DAY)",
         "99999999999999999999e999",
         "X'abc'",
@@ -163,9 +163,13 @@ fn every_expression_has_a_position() {
 #[test]
 fn rows_and_lists_have_any_length_and_expressions_are_bounded() {
     let rows = "(1, 'x'),".repeat(20_000);
-    let Statement::Values { rows, .. } =
-        parse_one(&format!("INSERT INTO t VALUES {}", rows.trim_end_matches(','))).unwrap()
+    let insert = format!("INSERT INTO t VALUES {}", rows.trim_end_matches(','));
+    let Statement::Change(change) =
+        parse_script(&insert, Grammar::Cluster).unwrap().remove(0).statement
     else {
+        panic!("INSERT")
+    };
+    let Action::Insert { rows: NewRows::Values(rows), .. } = change.action else {
         panic!("VALUES")
     };
     assert_eq!(rows.len(), 20_000);

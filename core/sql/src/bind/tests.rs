@@ -2,8 +2,8 @@
 
 use crate::plan::{BoundQuery, TableOptions};
 use crate::{
-    Catalog, FunctionKind, Mode, Relation, RelationKind, SqlType, bind, parse_query,
-    with_large_stack,
+    Catalog, FunctionKind, Mode, Relation, RelationKind, SqlType, bind, parse_definition,
+    parse_query, with_large_stack,
 };
 use wellhead_base::{Error, Result};
 use wellhead_expr::expr::Scalar;
@@ -57,20 +57,34 @@ fn bound(text: &str, mode: Mode) -> Result<BoundQuery> {
     with_large_stack(|| bind(&parse_query(text)?, &Shop(mode), mode))
 }
 
+/// Binds the text of a stored classic view.
+fn bound_classic(text: &str, mode: Mode) -> Result<BoundQuery> {
+    with_large_stack(|| bind(&parse_definition(text)?, &Shop(mode), mode))
+}
+
 fn vector(name: &str) -> String {
     std::fs::read_to_string(format!("{}/vectors/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
 }
 
-fn cases() -> Vec<Vec<String>> {
-    let text = vector("binding.txt").replace("\n  ", " ");
+fn cases(name: &str) -> Vec<Vec<String>> {
+    let text = vector(name).replace("\n  ", " ");
     let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
     lines.map(|line| line.split(" | ").map(str::to_owned).collect()).collect()
 }
 
 #[test]
 fn a_query_has_its_columns_or_is_refused_at_its_position() {
+    check_columns("binding.txt", bound);
+}
+
+#[test]
+fn a_stored_classic_view_keeps_its_columns() {
+    check_columns("classic_views.txt", bound_classic);
+}
+
+fn check_columns(file: &str, bound: fn(&str, Mode) -> Result<BoundQuery>) {
     let mut wrong = Vec::new();
-    for case in cases() {
+    for case in cases(file) {
         for (mode, want) in [(Mode::Continuous, &case[1]), (Mode::OneOff, &case[case.len() - 1])] {
             let got = bound(&case[0].replace('^', ""), mode).map(|plan| {
                 let columns = plan.query.output.iter().map(|id| &plan.columns[*id]);
@@ -101,65 +115,50 @@ fn a_query_has_its_plan() {
 }
 
 #[test]
-fn at_time_zone_converts_an_instant_to_local_time_and_back() {
+fn at_time_zone_in_a_classic_view_converts_an_instant_to_local_time_and_back() {
     let (local, instant) = ("from_utc_timestamp", "to_utc_timestamp");
-    for (time, from, function, warns) in [
-        ("placed", "z", local, false),
-        ("_timestamp", "z", local, false),
-        ("now()", "z", local, false),
-        ("wall::timestamptz", "z", local, false),
-        ("TIMESTAMP WITH TIME ZONE '2024-01-01 10:00Z'", "z", local, false),
-        ("wall AT TIME ZONE 'UTC'", "z", local, false),
-        ("(placed + INTERVAL '1 month')", "z", local, false),
-        ("coalesce(placed, wall)", "z", local, false),
-        ("(CASE WHEN true THEN placed END)", "z", local, false),
-        ("max(placed)", "z", local, false),
-        ("p", "(SELECT date_trunc('hour', placed) AS p FROM z GROUP BY 1)", local, false),
-        ("placed", "(FROM z UNION ALL FROM z)", local, false),
-        ("(SELECT max(placed) FROM z)", "z", local, false),
-        ("lag(placed) OVER (ORDER BY wall)", "z", local, false),
-        ("p", "(VALUES (TIMESTAMPTZ '2024-01-01 10:00Z')) AS v (p)", local, false),
-        ("unnest([placed])", "z", local, false),
-        ("p", "z, UNNEST([placed]) AS u (p)", local, false),
-        ("(array_agg(placed))[0]", "z", local, false),
-        ("window_start", "z GROUP BY TUMBLE(placed, INTERVAL '1 hour')", local, false),
-        ("window_end", "TUMBLE(z, placed, INTERVAL '1 hour')", local, false),
-        ("placed AT TIME ZONE 'UTC'", "z", instant, false),
-        ("date_trunc('day', placed AT TIME ZONE 'Asia/Tokyo')", "z", instant, false),
-        ("TIMESTAMP '2024-01-01T10:00:00Z'", "z", instant, true),
-        ("wall::date", "z", instant, true),
-        ("placed::timestamp", "z", instant, false),
-        ("TIMESTAMP '2024-01-01 10:00'", "z", instant, false),
-        ("wall", "z", instant, true),
+    for (time, from, function) in [
+        ("placed", "z", local),
+        ("_timestamp", "z", local),
+        ("now()", "z", local),
+        ("wall::timestamptz", "z", local),
+        ("TIMESTAMP WITH TIME ZONE '2024-01-01 10:00Z'", "z", local),
+        ("wall AT TIME ZONE 'UTC'", "z", local),
+        ("(placed + INTERVAL '1 month')", "z", local),
+        ("coalesce(placed, wall)", "z", local),
+        ("(CASE WHEN true THEN placed END)", "z", local),
+        ("max(placed)", "z", local),
+        ("p", "(SELECT date_trunc('hour', placed) AS p FROM z GROUP BY 1)", local),
+        ("placed", "(FROM z UNION ALL FROM z)", local),
+        ("(SELECT max(placed) FROM z)", "z", local),
+        ("lag(placed) OVER (ORDER BY wall)", "z", local),
+        ("p", "(VALUES (TIMESTAMPTZ '2024-01-01 10:00Z')) AS v (p)", local),
+        ("unnest([placed])", "z", local),
+        ("p", "z, UNNEST([placed]) AS u (p)", local),
+        ("(array_agg(placed))[0]", "z", local),
+        ("window_start", "z GROUP BY TUMBLE(placed, INTERVAL '1 hour')", local),
+        ("window_end", "TUMBLE(z, placed, INTERVAL '1 hour')", local),
+        ("placed AT TIME ZONE 'UTC'", "z", instant),
+        ("date_trunc('day', placed AT TIME ZONE 'Asia/Tokyo')", "z", instant),
+        ("TIMESTAMP '2024-01-01T10:00:00Z'", "z", instant),
+        ("wall::date", "z", instant),
+        ("placed::timestamp", "z", instant),
+        ("TIMESTAMP '2024-01-01 10:00'", "z", instant),
+        ("wall", "z", instant),
     ] {
         for mode in [Mode::Continuous, Mode::OneOff] {
             let text = format!("SELECT {time} AT TIME ZONE 'Asia/Tokyo' FROM {from}");
-            let plan = bound(&text, mode).unwrap();
+            let plan = bound_classic(&text, mode).unwrap();
             let crate::plan::Body::Select(select) = &plan.query.body else { panic!("{text}") };
             let value = select.items.last().unwrap().expr.to_string();
             assert!(value.starts_with(function), "{text}: {plan}");
-            assert_eq!(plan.warnings.len(), usize::from(warns), "{text}");
         }
     }
 }
 
 #[test]
-fn a_released_convention_gets_one_warning() {
+fn a_volatile_with_query_that_runs_again_gets_one_warning() {
     for (text, part) in [
-        ("SELECT l[1], l[2].x FROM w", "start at 0"),
-        ("SELECT (array_agg(k))[1] FROM s", "start at 0"),
-        ("SELECT l[array_length(l)] FROM w", "start at 0"),
-        ("SELECT element_at(l, 1) FROM w", "start at 0"),
-        ("SELECT l[0], l[1] FROM w", ""),
-        ("SELECT l[-1], l[array_length(l) - 1], list_get(l, 1), j[1], j.a[1] FROM w", ""),
-        ("SELECT to_timestamp(n), to_timestamp(1707746715) FROM s", "as milliseconds"),
-        ("SELECT to_timestamp(extract(epoch FROM at)) FROM s", "as milliseconds"),
-        ("SELECT to_timestamp(k), to_timestamp(n * 1000), to_timestamp(1707746715000) FROM s", ""),
-        ("SELECT INTERVAL '0.000800 seconds'", "whole milliseconds"),
-        ("SELECT INTERVAL '00:00:00.0005'", "whole milliseconds"),
-        ("SELECT INTERVAL '1.5005' SECOND", "whole milliseconds"),
-        ("SELECT INTERVAL '0.001000 seconds', INTERVAL '0.0001' DAY", ""),
-        ("SELECT to_hex(n) FROM s", "255 gives 323535"),
         ("WITH r AS (SELECT random() AS x) FROM r UNION ALL FROM r", "WITH query r runs again"),
         ("WITH r AS (SELECT random()), u AS (FROM r) FROM u", ""),
         ("WITH r AS (FROM s) SELECT random() FROM r, r AS q", ""),
@@ -214,7 +213,7 @@ fn mutated_queries_do_not_panic() {
     let spaced = |text: &str| {
         text.replace('^', "").replace('(', " ( ").replace(')', " ) ").replace(',', " , ")
     };
-    let texts: Vec<String> = cases().iter().map(|case| spaced(&case[0])).collect();
+    let texts: Vec<String> = cases("binding.txt").iter().map(|case| spaced(&case[0])).collect();
     let words: Vec<&str> = texts.iter().flat_map(|text| text.split_whitespace()).collect();
     let mut draws = 0u64;
     let mut below = |n: usize| {

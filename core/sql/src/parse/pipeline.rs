@@ -94,7 +94,8 @@ mod tests {
         let Statement::CreatePipeline(pipeline) = &script[0].statement else { panic!() };
         let names: Vec<_> =
             pipeline.statements.iter().map(|s| s.statement.created_name()).collect();
-        assert_eq!((names, &script[0].text, script.len()), (vec![Some("t"), Some("v")], &text, 2));
+        assert_eq!((names, script.len()), (vec![Some("t"), Some("v")], 2));
+        assert_eq!(script[0].text, format!("{text}\nUSING DIALECT postgres"));
 
         assert!(!is_complete(&format!("{HEAD} {TABLE}")));
         assert!(is_complete(&format!("{text};")) && is_complete("CREATE PIPELINE p;"));

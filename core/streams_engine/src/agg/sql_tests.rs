@@ -85,6 +85,7 @@ fn names_and_modifiers_follow_sql() {
         ("arg_max(who, v) FILTER (WHERE v < 9)", json!("ann")),
         ("sum(DISTINCT v % 4)", json!(3)),
         ("avg(DISTINCT v % 4)", json!(1.5)),
+        ("float_avg(DISTINCT v % 4)", json!(1.5)),
         ("collect_set(v % 4)", json!([1, null, 2])),
         ("array_agg(DISTINCT v % 4 ORDER BY v % 4)", json!([1, 2, null])),
         ("string_agg(DISTINCT who, '-' ORDER BY who DESC)", json!("cy-bob-ann")),
@@ -161,7 +162,6 @@ fn variants_keep_the_names_of_earlier_releases() {
     ] {
         let [variant, released] = [variant, released].map(|call| plan("STREAM", call, "").unwrap());
         assert_eq!(store_name(&variant), store_name(&released));
-        assert_eq!(variant.json_for_naming(), released.with_released_rules().to_json());
     }
 }
 

@@ -125,7 +125,8 @@ fn columns_of_a_join_are_the_same_with_and_without_the_right_key() {
         b.sql(&format!(
             "CREATE STREAM a (k string KEY, g string);
              CREATE TABLE b (k string KEY, v int, w string);
-             CREATE TABLE out AS SELECT g, {items} FROM a LEFT JOIN b ON a.k = b.k GROUP BY g"
+             CREATE TABLE out AS SELECT g, {items} FROM a
+             LEFT JOIN b FOR SYSTEM_TIME AS OF PROCTIME() ON a.k = b.k GROUP BY g"
         ))
         .unwrap();
         b.plan().unwrap()
@@ -262,7 +263,7 @@ fn a_damaged_entry_names_its_store() {
 /// Applications have recorded this text. If it changes, they rebuild their state.
 #[test]
 fn the_recorded_form_is_stable() {
-    let query = "SELECT g, last(v / 2) AS x FROM a WHERE v > 0 GROUP BY g, TUMBLE('1s')";
+    let query = "SELECT g, last(divide(v, 2)) AS x FROM a WHERE v > 0 GROUP BY g, TUMBLE('1s')";
     let plan = Checked::of(&sql("STREAM", "int", query)).unwrap();
     let layout = &describe(&plan)[0];
     let recorded = serde_json::json!({

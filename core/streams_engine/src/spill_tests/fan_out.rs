@@ -73,7 +73,8 @@ fn large_intermediate_results_are_computed_in_steps() {
         ("TABLE o AS SELECT a.n + octet_length(w) AS x
           FROM a FULL JOIN (SELECT g, n, WIDE AS w FROM b) r ON a.g = r.g AND a.n < r.n", &[("a", 150), ("b", 2)]),
         ("STREAM o AS SELECT a.n + octet_length(w) AS x
-          FROM a JOIN (SELECT k, WIDE AS w FROM tb) r ON a.g = r.k", &[("tb", 1), ("a", 200)]),
+          FROM a JOIN (SELECT k, WIDE AS w FROM tb) FOR SYSTEM_TIME AS OF PROCTIME() r
+      ON a.g = r.k", &[("tb", 1), ("a", 200)]),
         ("TABLE o AS SELECT ta.k, ta.n + octet_length(w) AS x
           FROM ta JOIN (SELECT k, WIDE AS w FROM tb) r ON ta.g = r.k", &[("ta", 120), ("tb", 1)]),
         ("STREAM o AS SELECT a.n + octet_length(w) AS x

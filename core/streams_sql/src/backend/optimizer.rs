@@ -106,10 +106,9 @@ mod tests {
     use super::OptimizerVersion;
     use crate::nested_tests::values;
     use crate::plan::released::Plan;
-    use crate::{Session, execute_optimized};
+    use crate::{Session, execute_optimized, parse_one};
     use std::collections::BTreeMap;
     use wellhead_base::env::Rng;
-    use wellhead_sql::parse::{Grammar, parse_script};
     use wellhead_streams_engine::driver::TestDriver;
     use wellhead_streams_engine::evolve::describe;
     use wellhead_streams_engine::ops::Functions;
@@ -123,31 +122,31 @@ mod tests {
         let mut session = Session::new();
         session.run(SOURCES).unwrap();
         let text = format!("CREATE {kind} out AS SELECT {query}");
-        let create = parse_script(&text, Grammar::Prompt).unwrap().remove(0).statement;
+        let create = parse_one(&text).unwrap();
         [OptimizerVersion::default(), OptimizerVersion::NEWEST].map(|version| {
             execute_optimized(&mut session.catalog().clone(), &create, version).unwrap().plan
         })
     }
 
     #[test]
-    fn a_pruned_lookup_stays_a_lookup() {
+    fn a_lookup_stays_a_lookup() {
         for join in ["JOIN", "LEFT JOIN"] {
-            let query = format!("city, sum(n) AS n FROM o {join} c ON cid = id GROUP BY city");
-            let plans = plans("TABLE", &query);
-            assert_ne!(plans[0], plans[1]);
+            let query = format!(
+                "city, sum(n) AS n FROM o {join} c FOR SYSTEM_TIME AS OF PROCTIME() ON cid = id
+                 GROUP BY city"
+            );
+            let [plain, optimized] = plans("TABLE", &query);
+            assert_eq!(plain, optimized);
 
-            let [plain, pruned] = plans.map(|plan| {
-                let mut driver = TestDriver::new(&plan, Functions::default()).unwrap();
-                for (city, n) in [("Oslo", 5), ("Rome", 10)] {
-                    let customer = format!(r#"{{"city":"{city}"}}"#);
-                    let order = format!(r#"{{"cid":"a","n":{n},"note":"x"}}"#);
-                    driver.pipe("c", Some(b"a"), Some(customer.as_bytes()), n).unwrap();
-                    driver.pipe("o", None, Some(order.as_bytes()), n + 1).unwrap();
-                }
-                values(&mut driver)
-            });
-            assert_eq!(plain, pruned);
-            assert_eq!([&pruned[0]["n"], &pruned[1]["n"]], [5, 10]);
+            let mut driver = TestDriver::new(&optimized, Functions::default()).unwrap();
+            for (city, n) in [("Oslo", 5), ("Rome", 10)] {
+                let customer = format!(r#"{{"city":"{city}"}}"#);
+                let order = format!(r#"{{"cid":"a","n":{n},"note":"x"}}"#);
+                driver.pipe("c", Some(b"a"), Some(customer.as_bytes()), n).unwrap();
+                driver.pipe("o", None, Some(order.as_bytes()), n + 1).unwrap();
+            }
+            let rows = values(&mut driver);
+            assert_eq!([&rows[0]["n"], &rows[1]["n"]], [5, 10]);
         }
     }
 
@@ -155,26 +154,20 @@ mod tests {
     fn an_aggregate_stores_only_the_columns_that_it_reads_of_a_regular_join() {
         for join in ["JOIN", "LEFT JOIN"] {
             let query = format!("cid, sum(n) AS n FROM o {join} p ON cid = id GROUP BY cid");
-            let plans = plans("TABLE", &query);
-            let stored = plans.each_ref().map(|plan| {
-                let layouts = describe(&(&plan.check().unwrap()).into());
-                layouts.iter().any(|store| store.to_string().contains("note"))
-            });
-            assert_eq!(stored, [true, false], "{query}");
+            let [plain, optimized] = plans("TABLE", &query);
+            assert_eq!(plain, optimized);
+            let layouts = describe(&(&plain.check().unwrap()).into());
+            assert!(layouts.iter().all(|store| !store.to_string().contains("note")), "{query}");
 
-            let [plain, pruned] = plans.map(|plan| {
-                let mut driver = TestDriver::new(&plan, Functions::default()).unwrap();
-                // Both pairs of rows are equal without their unread columns.
-                for (time, other) in [(1, "x"), (1, "y")] {
-                    let order = format!(r#"{{"cid":"a","n":5,"note":"{other}"}}"#);
-                    let place = format!(r#"{{"id":"a","city":"{other}"}}"#);
-                    driver.pipe("o", None, Some(order.as_bytes()), time).unwrap();
-                    driver.pipe("p", None, Some(place.as_bytes()), time).unwrap();
-                }
-                values(&mut driver)
-            });
-            assert_eq!(plain, pruned);
-            assert_eq!(pruned.as_array().unwrap().last().unwrap()["n"], 20);
+            let mut driver = TestDriver::new(&plain, Functions::default()).unwrap();
+            // Both pairs of rows are equal without their unread columns.
+            for other in ["x", "y"] {
+                let order = format!(r#"{{"cid":"a","n":5,"note":"{other}"}}"#);
+                let place = format!(r#"{{"id":"a","city":"{other}"}}"#);
+                driver.pipe("o", None, Some(order.as_bytes()), 1).unwrap();
+                driver.pipe("p", None, Some(place.as_bytes()), 1).unwrap();
+            }
+            assert_eq!(values(&mut driver).as_array().unwrap().last().unwrap()["n"], 20);
         }
     }
 
@@ -209,15 +202,13 @@ mod tests {
     }
 
     #[test]
-    fn streams_windows_and_order_dependent_results_keep_their_columns() {
+    fn streams_windows_and_order_dependent_results_keep_their_foreign_key_joins() {
         for (kind, query) in [
-            ("STREAM", "city, n FROM o JOIN p ON cid = id"),
+            ("STREAM", "city, sum(n) FROM t JOIN c ON cid = c.id GROUP BY city"),
             ("MATERIALIZED VIEW", "t.id, city FROM t JOIN c ON cid = c.id"),
+            ("TABLE", "city, collect(n) FROM t JOIN c ON cid = c.id GROUP BY city"),
             ("TABLE", "p.id, sum(n) FROM t JOIN p ON cid = p.id GROUP BY p.id"),
-            ("TABLE", "cid, collect(n) FROM o JOIN p ON cid = id GROUP BY cid"),
             ("TABLE", "city, sum(n) FROM o JOIN p WITHIN '1s' ON cid = id GROUP BY city"),
-            ("TABLE", "city, sum(n) FROM o JOIN c ON cid = id GROUP BY city, TUMBLE('1s')"),
-            ("STREAM", "city, n FROM o JOIN c ON cid = id"),
         ] {
             let [plain, optimized] = plans(kind, query);
             assert_eq!(plain, optimized, "{query}");

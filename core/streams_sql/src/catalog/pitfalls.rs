@@ -94,12 +94,14 @@ mod tests {
 
     const SOURCES: &str = "CREATE STREAM o (cid string, _id int, n int, at timestamptz);
         CREATE TABLE c (id string KEY, city string);
-        CREATE VIEW best AS SELECT cid, sum(n) AS n FROM o GROUP BY cid ORDER BY n DESC;
-        CREATE STREAM copy AS SELECT at, [n] AS l FROM o";
+        CREATE VIEW best AS SELECT cid, sum(n) AS n FROM o GROUP BY cid ORDER BY n DESC";
 
     fn warnings(statement: &str) -> Vec<String> {
         let (mut catalog, mut warnings) = (Catalog::new(), Vec::new());
-        for parsed in parse_script(&format!("{SOURCES}; {statement}"), Grammar::Prompt).unwrap() {
+        catalog.is_application = true;
+        for parsed in
+            parse_script(&format!("{SOURCES}; {statement}"), Grammar::Application).unwrap()
+        {
             warnings = execute(&mut catalog, &parsed.statement).unwrap().warnings;
             catalog.detach();
         }
@@ -108,33 +110,25 @@ mod tests {
 
     #[test]
     fn a_result_that_differs_from_its_query_gets_one_warning() {
-        let (view, stream) = ("MATERIALIZED VIEW", "STREAM");
-        for (kind, query, part) in [
-            (view, "count(*) FROM o WHERE at > now() - INTERVAL '1 hour'", "now() is made once"),
-            (view, "n FROM o WHERE CAST(at AS date) = current_date", "now() is made once"),
+        let (view, stream) = ("CREATE MATERIALIZED VIEW r AS", "CREATE STREAM r AS");
+        for (create, query, part) in [
+            ("", "count(*) FROM o WHERE at > now() - INTERVAL '1 hour'", "now() is made once"),
+            ("", "sum(n) FROM o WHERE CAST(at AS date) = current_date", "now() is made once"),
             (stream, "n FROM o WHERE at > now() - INTERVAL '1 hour'", ""),
-            (view, "cid, max(now()) AS seen FROM o GROUP BY cid", ""),
-            (view, "n, city FROM o JOIN c ON cid = id", "looks up c once"),
-            (view, "city, sum(n) FROM o JOIN c ON cid = id GROUP BY city", ""),
+            (view, "cid, max(PROCTIME()) AS seen FROM o GROUP BY cid", ""),
             (view, "n, city FROM o JOIN c FOR SYSTEM_TIME AS OF PROCTIME() ON cid = id", ""),
-            (stream, "n, city FROM o JOIN c ON cid = id", ""),
             (
                 stream,
                 "b.n FROM o JOIN best FOR SYSTEM_TIME AS OF PROCTIME() b USING (cid)",
                 "an aggregate",
             ),
-            (view, "string_agg(cid, ',') FROM best", "does not keep the order"),
             (view, "* FROM best ORDER BY n DESC LIMIT 3", ""),
-            (view, "sum(n) FROM best", ""),
-            (view, "DISTINCT ON (n > 1) cid FROM best ORDER BY n > 1", "does not keep the order"),
             (view, "id FROM c ORDER BY city", "no effect on a stored result"),
             (stream, "* FROM o", ""),
             (stream, "n, _offset FROM o", "r omits _offset,"),
             (stream, "n, _offset AS position FROM o", ""),
-            (stream, "l[1] AS x FROM copy", "start at 0"),
-            (stream, "at AT TIME ZONE 'Asia/Tokyo' AS x FROM copy", ""),
         ] {
-            let found = warnings(&format!("CREATE {kind} r AS SELECT {query}"));
+            let found = warnings(&format!("{create} SELECT {query}"));
             assert_eq!(found.len(), usize::from(!part.is_empty()), "{query}: {found:?}");
             assert!(found.iter().all(|warning| warning.contains(part)), "{query}: {found:?}");
         }
@@ -143,14 +137,14 @@ mod tests {
     #[test]
     fn a_definition_of_release_0_4_gets_its_time_zones_from_its_statement() {
         let (text, mut catalog) = ("CREATE STREAM s (a timestamptz, b timestamp)", Catalog::new());
-        execute(&mut catalog, &parse_script(text, Grammar::Prompt).unwrap()[0].statement).unwrap();
-        let new = catalog.export("s").unwrap();
-        let mut old = new.clone();
-        assert_eq!(old.as_object_mut().unwrap().remove("instants"), Some(["a"].into()));
+        execute(&mut catalog, &crate::parse_one(text).unwrap()).unwrap();
+        let mut old = catalog.export("s").unwrap();
+        old.as_object_mut().unwrap().retain(|key, _| key != "instants" && key != "declaration");
+        let mut new = old.clone();
+        new["instants"] = ["a"].into();
 
-        let (old, new) = (old.to_string(), new.to_string());
-        assert!(Catalog::lacks_only_zones(&old, &new) && !Catalog::lacks_only_zones(&new, &old));
-        assert_eq!(Catalog::restore_types(&old, text).as_ref(), Some(&new));
-        assert_eq!(Catalog::restore_types(&new, text), None);
+        let restored = Catalog::restore_types(&old.to_string(), text).unwrap();
+        assert_eq!(restored.parse::<serde_json::Value>().unwrap(), new);
+        assert_eq!(Catalog::restore_types(&restored, text), None);
     }
 }

@@ -16,7 +16,9 @@ SELECT * FROM t FULL JOIN (VALUES (1, 'a'), (2, NULL)) AS v (id, name) USING (id
 SELECT DATE '2024-03-31' - 30, TIME '10:00:00', d + INTERVAL '1 month 2 days 03:04:05', extract(epoch FROM at - d), to_char(at, 'YYYY-MM') FROM o EMIT CHANGES
 SELECT CASE WHEN s LIKE 'a%' THEN substr('abc', 2, 1) ELSE coalesce(j ->> 'a', '') END, round(1.25, 1), 7 % 2 FROM o EMIT CHANGES
 CREATE STREAM n (k string KEY, m map<string, int>, at timestamp, WATERMARK FOR at AS at - INTERVAL '5' SECOND) WITH (format = 'json'); DESCRIBE n; DROP STREAM n
-CREATE VIEW v AS SELECT "id" /* a */ FROM o; CREATE OR REPLACE STREAM w AS SELECT * FROM v PARTITION BY id; INSERT INTO w SELECT c AS id FROM o
+CREATE VIEW v AS SELECT "id" /* a */ FROM o; CREATE OR REPLACE STREAM w AS SELECT * FROM v PARTITION BY id; CREATE QUERY q AS INSERT INTO w SELECT c AS id FROM o
 INSERT INTO t (id, s) VALUES (1, U&'\0041'); EXPLAIN SELECT 1 FROM t; COPY (SELECT * FROM t) TO 'a.csv' (HEADER); SHOW TABLES
 SELECT to_char(at AT TIME ZONE 'Asia/Kolkata', 'FMDay YYYY') || E'\\n', l[2:], j #>> '{a,0}', p / 3, interval '1 mon -2 days 03:04' * x FROM o EMIT CHANGES USING DIALECT postgres TIME ZONE 'Europe/Oslo'
-CREATE TABLE n (k text PRIMARY KEY, v numeric(6,2) NOT NULL DEFAULT 1 CHECK (v > 0), at timestamptz); CREATE MATERIALIZED VIEW m (a, b) AS SELECT k ~* '^a', avg(v) FROM n GROUP BY 1 USING DIALECT postgres
+CREATE TABLE n (k text PRIMARY KEY, v numeric(6,2) NOT NULL DEFAULT 1 CHECK (v > 0), at timestamptz); CREATE MATERIALIZED VIEW m (a, b) AS SELECT k ~* '^a', avg(v) FROM n GROUP BY 1
+SELECT o.id, float_avg(t.x) FROM o JOIN t FOR SYSTEM_TIME AS OF PROCTIME() ON o.c = t.id WHERE at > now() GROUP BY 1 EMIT CHANGES
+SELECT c / 2, l[0], r->a, at + 5000, to_timestamp(id), CAST(c AS int unsigned) FROM o

@@ -224,9 +224,15 @@ fn final_windows_as_the_input_of_longer_ones() {
 fn a_lookup_of_a_derived_stream_in_a_derived_table() {
     let table = "CREATE TABLE d AS SELECT k, g, v FROM t";
     let sink = "CREATE STREAM out (v int, w int); INSERT INTO out SELECT s.v, r.v AS w FROM";
-    let join = format!("CREATE TABLE d (k string KEY, v int); {sink} m s JOIN d r ON s.k = r.k");
+    let join = format!(
+        "CREATE TABLE d (k string KEY, v int);
+         {sink} m s JOIN d FOR SYSTEM_TIME AS OF PROCTIME() r ON s.k = r.k"
+    );
     let rekey = "INSERT INTO m SELECT g AS k, g, v FROM a";
-    compare(&[rekey, table, &join], &format!("{sink} a s JOIN t r ON s.g = r.k"));
+    compare(
+        &[rekey, table, &join],
+        &format!("{sink} a s JOIN t FOR SYSTEM_TIME AS OF PROCTIME() r ON s.g = r.k"),
+    );
 }
 
 #[test]
@@ -370,14 +376,16 @@ fn a_lookup_finds_the_same_rows_live_in_a_backlog_and_in_a_rebuild() {
 fn a_lookup_waits_for_an_aggregate_that_backfills() {
     let table = "CREATE TABLE d AS SELECT k, count(*) AS v FROM a GROUP BY k";
     let join = "CREATE TABLE d (k string KEY, v int);
-        CREATE STREAM out AS SELECT a.v FROM a JOIN d ON a.k = d.k";
+        CREATE STREAM out AS SELECT a.v
+        FROM a JOIN d FOR SYSTEM_TIME AS OF PROCTIME() ON a.k = d.k";
     each_seed(2, |seed| {
         let output = through_kills(&[table, join], &rows(seed, 0), seed, Guarantee::ExactlyOnce);
         assert_eq!(output.len(), 60);
     });
 }
 
-const LOOKUP: &str = "CREATE STREAM out AS SELECT a.v, t.v AS w FROM a LEFT JOIN t ON a.k = t.k";
+const LOOKUP: &str = "CREATE STREAM out AS SELECT a.v, t.v AS w
+    FROM a LEFT JOIN t FOR SYSTEM_TIME AS OF PROCTIME() ON a.k = t.k";
 
 /// Runs a query while the records are written, with a restart before one of them.
 fn run_live(sql: &str, input: &Input, restart_at: usize) -> Chain {
@@ -461,7 +469,8 @@ fn a_backlog_warns_where_timestamps_do_not_give_the_version() {
 fn a_lookup_stops_waiting_for_a_source_that_its_writer_no_longer_reads() {
     let table = |from| format!("CREATE TABLE d AS SELECT k, count(*) AS v FROM {from} GROUP BY k");
     let join = "CREATE TABLE d (k string KEY, v int);
-        CREATE STREAM out AS SELECT m.v FROM m LEFT JOIN d ON m.k = d.k";
+        CREATE STREAM out AS SELECT m.v
+        FROM m LEFT JOIN d FOR SYSTEM_TIME AS OF PROCTIME() ON m.k = d.k";
     let chain = Chain::calm(&[&table(UNION), COPY_B, join]);
     chain.run(&[0, 1, 2], 500);
     chain.edit(0, &table("a"));

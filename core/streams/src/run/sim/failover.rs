@@ -170,7 +170,7 @@ fn a_promoted_standby_neither_repeats_nor_loses_results() {
         windowed("SESSION('500ms')"),
         windowed("SLIDE('700ms')"),
         joined("b r WITHIN '300ms' ON a.k = r.k"),
-        joined("t r ON a.k = r.k"),
+        joined("t FOR SYSTEM_TIME AS OF PROCTIME() r ON a.k = r.k"),
         "STREAM out AS SELECT sum(v) OVER (PARTITION BY k ORDER BY _timestamp) AS n FROM a".into(),
         joined("t r GRACE '500ms' ON a.k = r.k"),
     ];

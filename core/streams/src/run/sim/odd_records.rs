@@ -229,7 +229,9 @@ fn a_failed_value_in_over_or_a_join_condition_names_its_record() {
         format!("STREAM out AS SELECT lag(1 % v) {over}"),
         "STREAM out AS SELECT a.v FROM a JOIN b WITHIN 1 HOUR ON a.g = b.g AND b.v % a.v >= 0"
             .into(),
-        "STREAM out AS SELECT a.v FROM a JOIN t ON a.g = t.k AND t.v % a.v >= 0".into(),
+        "STREAM out AS SELECT a.v FROM a JOIN t FOR SYSTEM_TIME AS OF PROCTIME()
+         ON a.g = t.k AND t.v % a.v >= 0"
+            .into(),
         "TABLE out AS SELECT a.v FROM a LEFT JOIN b ON a.g = b.g AND b.v % a.v >= 0".into(),
     ];
     for (seed, query) in (1..).zip(queries) {

@@ -31,7 +31,6 @@ fn reader(kind: &str, select: &str) -> Arc<Checked> {
     let script =
         parse_script(&format!("CREATE TABLE out AS SELECT {select}"), Grammar::Application);
     catalog.execute(&mut plan, &script.unwrap()[0].statement).expect(select);
-    assert!(plan.with_released_rules().has_extensions());
     Arc::new(Checked::of(&plan).unwrap())
 }
 

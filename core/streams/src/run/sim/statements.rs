@@ -257,7 +257,8 @@ fn a_stream_meets_itself_under_another_key() {
 #[test]
 fn lookup_sees_the_table_as_of_its_time_for_any_writer() {
     let sql = STREAMS.replace("STREAM b", "TABLE b")
-        + "CREATE TABLE out AS SELECT count(*) AS n FROM a JOIN b ON a.g = b.k
+        + "CREATE TABLE out AS SELECT count(*) AS n
+           FROM a JOIN b FOR SYSTEM_TIME AS OF PROCTIME() ON a.g = b.k
            GROUP BY b.g, TUMBLE('1s') EMIT FINAL";
     for table in [Some(Murmur2), None] {
         compare(&sql, [None, table], |input| {

@@ -45,8 +45,7 @@ fn the_null_group_begins_in_the_state_of_the_released_plan() {
     ] {
         let plan = grouped(&["g"], window, &["sum"], &Type::Int, None);
         let released = plan.with_released_rules();
-        assert!(plan.has_extensions() && !released.has_extensions());
-        assert_eq!(plan.json_for_naming(), released.json_for_naming());
+        assert_ne!(plan, released);
         assert_eq!(plan.check().unwrap().describe(), released.check().unwrap().describe());
         let mut driver = driver(&released);
         for expected in [vec![1], vec![2, 10], vec![3, 20]] {
