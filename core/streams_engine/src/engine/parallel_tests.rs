@@ -222,7 +222,7 @@ fn large_results_outputs_and_state_stay_within_the_budget_on_four_threads() {
 fn a_row_beyond_the_budget_is_rejected_once_also_by_a_filter_that_runs_ahead() {
     let plan = plan_of(
         "TABLE o AS SELECT k, count(*) AS c FROM a
-         WHERE cardinality(generate_series(1, n * n * n)) > 1 / n
+         WHERE cardinality(_generate_series(1, n * n * n)) > 1 / n
          GROUP BY k, TUMBLE('1s')",
     );
     let [want, got] = [1, 4].map(|threads| {

@@ -60,11 +60,11 @@ fn large_intermediate_results_are_computed_in_steps() {
         ("STREAM o AS SELECT octet_length(WIDE) + n AS x FROM a", &[("a", 200)]),
         ("TABLE o AS SELECT g, octet_length(max(WIDE)) + count(*) AS x FROM a GROUP BY g", &[("a", 200)]),
         // StarRocks #49511: a captured column was copied for all elements at once.
-        ("STREAM o AS SELECT array_transform(generate_series(1, 300), i -> i + octet_length(w)) AS x
+        ("STREAM o AS SELECT array_transform(_generate_series(1, 300), i -> i + octet_length(w)) AS x
           FROM (SELECT WIDE AS w FROM a)", &[("a", 2)]),
         // StarRocks #79222: UNNEST expanded a whole chunk in one allocation.
         ("STREAM o AS SELECT i + octet_length(w) AS x
-          FROM (SELECT WIDE AS w FROM a), UNNEST(generate_series(1, 150)) AS t(i)", &[("a", 2)]),
+          FROM (SELECT WIDE AS w FROM a), generate_series(1, 150) AS t(i)", &[("a", 2)]),
         ("STREAM o AS WITH s AS (SELECT WIDE AS w FROM a) SELECT window_start, octet_length(w) AS x
           FROM TABLE(HOP(TABLE s, DESCRIPTOR(_timestamp), INTERVAL '1' SECOND, INTERVAL '2' MINUTE))", &[("a", 2)]),
         // RisingWave #13776: all matches of one row were collected before any was emitted.
@@ -74,7 +74,7 @@ fn large_intermediate_results_are_computed_in_steps() {
           FROM a FULL JOIN (SELECT g, n, WIDE AS w FROM b) r ON a.g = r.g AND a.n < r.n", &[("a", 150), ("b", 2)]),
         ("STREAM o AS SELECT a.n + octet_length(w) AS x
           FROM a JOIN (SELECT k, WIDE AS w FROM tb) FOR SYSTEM_TIME AS OF PROCTIME() r
-      ON a.g = r.k", &[("tb", 1), ("a", 200)]),
+          ON a.g = r.k", &[("tb", 1), ("a", 200)]),
         ("TABLE o AS SELECT ta.k, ta.n + octet_length(w) AS x
           FROM ta JOIN (SELECT k, WIDE AS w FROM tb) r ON ta.g = r.k", &[("ta", 120), ("tb", 1)]),
         ("STREAM o AS SELECT a.n + octet_length(w) AS x
@@ -101,8 +101,9 @@ fn large_intermediate_results_are_computed_in_steps() {
     assert_eq!(cases.iter().filter(fails).count(), 0);
 }
 
-const ENDLESS: &str = "any_match(generate_series(n, 9000), i ->
-    any_match(generate_series(i, 9000), j -> any_match(generate_series(j, 9000), l -> l < 0)))";
+/// `_generate_series` returns the list whose elements are the rows of `generate_series`.
+const ENDLESS: &str = "any_match(_generate_series(n, 9000), i ->
+    any_match(_generate_series(i, 9000), j -> any_match(_generate_series(j, 9000), l -> l < 0)))";
 
 #[test]
 fn what_cannot_be_divided_fails_within_the_budget() {
@@ -143,7 +144,7 @@ fn what_cannot_be_divided_fails_within_the_budget() {
 
 #[test]
 fn an_expression_is_cancelled_from_within() {
-    let endless = crate::Expr::parse(&ENDLESS.replace("(n,", "(1,")).unwrap();
+    let endless = crate::Expr::parse(&ENDLESS.replace("(n,", "(1,").replace("(_", "(")).unwrap();
     let row = crate::Chunk::new(crate::Schema::new(Vec::new(), 0).unwrap(), Vec::new(), vec![0]);
     let bound = crate::expr::Bound::new(&endless, &row.schema).unwrap();
     let _limits = LimitScope::enter(None, Some(std::sync::Arc::new(true.into())));

@@ -23,7 +23,7 @@ const PADDING_BYTES: u64 = 2_000;
 
 const JOIN: &str = "STREAM out AS SELECT a.v AS x, b.v AS y, PAD
                     FROM a JOIN b WITHIN 1 HOUR ON a.g = b.g";
-const UNNEST: &str = "STREAM out AS SELECT v, i, PAD FROM a, UNNEST(generate_series(1, v)) AS u(i)";
+const UNNEST: &str = "STREAM out AS SELECT v, i, PAD FROM a, generate_series(1, v) AS u(i)";
 
 /// `PAD` is a wide column. The second topic is the stream `b` or the table `t`.
 fn plan(query: &str) -> Arc<Checked> {
@@ -115,7 +115,7 @@ fn fan_outs_are_written_once_despite_crashes() {
     // The filter is pushed down with the UNNEST, so the queues hold several rows per record.
     let pushed_down =
         "STREAM out AS SELECT v, i, count(*) OVER (PARTITION BY g ORDER BY _timestamp)
-        AS n, PAD FROM a, UNNEST(generate_series(1, v)) AS u(i) WHERE i > 1";
+        AS n, PAD FROM a, generate_series(1, v) AS u(i) WHERE i > 1";
     each_seed(8, |seed| {
         let cases = [(JOIN, 400), (UNNEST, 210), (hopping, 315), (pushed_down, 190)];
         let (query, rows) = cases[seed as usize / 2 % 4];

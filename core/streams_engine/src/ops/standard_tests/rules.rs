@@ -241,11 +241,11 @@ fn failed_values_are_reported_or_fail_a_strict_source() {
 }
 
 #[test]
-fn a_full_join_by_key_keeps_null_keys_apart_or_reports_them() {
-    for (items, condition, expected, reported) in [
-        ("sum(coalesce(a.v, b.v))", "", [3, 6], 0),
-        ("coalesce(a.v + b.v, 0)", "AND a.k IS NOT NULL", [0, 0], 0),
-        ("coalesce(a.v + b.v, 0)", "", [0, 6], 1),
+fn a_full_join_in_sql_keeps_null_keys_apart() {
+    for (items, condition, expected) in [
+        ("sum(coalesce(a.v, b.v))", "", [3, 6]),
+        ("coalesce(a.v + b.v, 0)", "AND a.k IS NOT NULL", [0, 0]),
+        ("coalesce(a.v + b.v, 0)", "", [0, 0]),
     ] {
         let mut session = wellhead_streams_sql::Session::new();
         let text = format!(
@@ -253,11 +253,39 @@ fn a_full_join_by_key_keeps_null_keys_apart_or_reports_them() {
              CREATE TABLE out AS SELECT {items} AS n FROM a FULL JOIN b ON a.k = b.k {condition}"
         );
         session.run(&text).unwrap();
-        let mut driver = driver(session.plan());
-        for topic in ["a", "b"] {
-            driver.pipe(topic, Some(NULL_KEY), Some(br#"{"v":3}"#), 1).unwrap();
-        }
+        let mut driver = with_null_keys(session.plan());
         assert_eq!(output(&mut driver, "n"), expected, "{text}");
-        assert_eq!(driver.counters().skipped, reported, "{text}");
+        assert_eq!(driver.counters().skipped, 0, "{text}");
     }
+}
+
+/// A stored classic query can have this operator.
+#[test]
+fn a_full_join_by_key_reports_that_it_merges_null_keys() {
+    let mut session = wellhead_streams_sql::Session::new();
+    session.run("CREATE TABLE a (k text KEY, v int); CREATE TABLE b (k text KEY, v int)").unwrap();
+    let inputs = ["a", "b"].map(|name| session.node(name).unwrap().0);
+    let join = Join {
+        how: How::Outer,
+        on: None,
+        before_ms: 0,
+        after_ms: 0,
+        grace_ms: None,
+        prefix: "b_".to_owned(),
+    };
+    let mut plan = session.plan().clone();
+    let joined = plan.push_standard(released::NodeOp::Join(join), inputs.into());
+    plan.sink(joined, None);
+
+    let mut driver = with_null_keys(&plan);
+    assert_eq!(output(&mut driver, "v"), [3, 3]);
+    assert_eq!(driver.counters().skipped, 1);
+}
+
+fn with_null_keys(plan: &Plan) -> TestDriver {
+    let mut driver = driver(plan);
+    for topic in ["a", "b"] {
+        driver.pipe(topic, Some(NULL_KEY), Some(br#"{"v":3}"#), 1).unwrap();
+    }
+    driver
 }
