@@ -385,7 +385,7 @@ fn a_lookup_waits_for_an_aggregate_that_backfills() {
 }
 
 const LOOKUP: &str = "CREATE STREAM out AS SELECT a.v, t.v AS w
-    FROM a LEFT JOIN t FOR SYSTEM_TIME AS OF PROCTIME() ON a.k = t.k";
+    FROM a LEFT JOIN t FOR SYSTEM_TIME AS OF PROCTIME() /* implicit */ ON a.k = t.k";
 
 /// Runs a query while the records are written, with a restart before one of them.
 fn run_live(sql: &str, input: &Input, restart_at: usize) -> Chain {
@@ -446,7 +446,7 @@ fn only_a_change_of_a_backdated_rows_key_is_counted_and_proctime_accepts_it() {
     live.links[0].stop_all();
     live.take_turns();
     assert!(live.warnings(0).ends_with("(records: 1)"), "{}", live.warnings(0));
-    let explicit = LOOKUP.replace(" ON", " FOR SYSTEM_TIME AS OF PROCTIME() ON");
+    let explicit = LOOKUP.replace(super::statements::IMPLICIT, "");
     assert_eq!(run_live(&explicit, &input, usize::MAX).warnings(0), "");
 }
 
@@ -470,7 +470,7 @@ fn a_lookup_stops_waiting_for_a_source_that_its_writer_no_longer_reads() {
     let table = |from| format!("CREATE TABLE d AS SELECT k, count(*) AS v FROM {from} GROUP BY k");
     let join = "CREATE TABLE d (k string KEY, v int);
         CREATE STREAM out AS SELECT m.v
-        FROM m LEFT JOIN d FOR SYSTEM_TIME AS OF PROCTIME() ON m.k = d.k";
+        FROM m LEFT JOIN d FOR SYSTEM_TIME AS OF PROCTIME() /* implicit */ ON m.k = d.k";
     let chain = Chain::calm(&[&table(UNION), COPY_B, join]);
     chain.run(&[0, 1, 2], 500);
     chain.edit(0, &table("a"));

@@ -25,12 +25,22 @@ const TOTALS: &str = "CREATE TABLE out AS SELECT g, sum(v) AS n FROM a GROUP BY 
 const PHASES: usize = 3;
 const ROWS: usize = 60;
 
+/// With this comment, a lookup has the plan of a stored classic query, which did not ask for
+/// processing time. Only such a lookup warns that its result may depend on timing.
+pub(super) const IMPLICIT: &str = "/* implicit */";
+
 pub(super) type Input = Vec<(TopicPartition, SimRecord)>;
 
 pub(super) fn checked(sql: &str) -> Arc<Checked> {
     let builder = Builder::new();
     builder.sql(sql).expect("valid SQL");
-    Arc::new(builder.plan().and_then(|plan| Checked::of(&plan)).expect("a valid plan"))
+    let mut plan = builder.plan().expect("a valid plan");
+    if sql.contains(IMPLICIT) {
+        wellhead_streams_plan::Plan::edit(&mut plan, |plan| {
+            plan.nodes.iter_mut().for_each(|node| node.is_proctime = false);
+        });
+    }
+    Arc::new(Checked::of(&plan).expect("a valid plan"))
 }
 
 /// The guarantee changes every four seeds, beginning with at-least-once. Every eighth seed spills.
