@@ -181,7 +181,13 @@ impl<'a> Binder<'a> {
             let mut bound = |e: &Option<E>| e.as_ref().map(|e| self.expr(e)).transpose();
             value = match step {
                 AccessExpr::Subscript(Subscript::Index { index }) => {
-                    pg.subscript(value, self.expr(index)?)?
+                    let index = self.expr(index)?;
+                    if let (SqlType::List(_), Expr::Lit(Scalar::Int(n @ ..1))) =
+                        (&value.ty, &index.expr)
+                    {
+                        self.warn(format!("[{n}] is always null, because arrays start at 1"));
+                    }
+                    pg.subscript(value, index)?
                 }
                 AccessExpr::Subscript(Subscript::Slice {
                     lower_bound,

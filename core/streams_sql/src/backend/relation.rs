@@ -130,7 +130,7 @@ impl Relation {
         Ok(fields.filter(holds).map(str::to_owned).collect())
     }
 
-    pub(super) fn is_key(&self, field: &str) -> bool {
+    pub fn is_key(&self, field: &str) -> bool {
         self.schema.index(field).is_some_and(|i| i < self.schema.key_len())
     }
 

@@ -15,7 +15,8 @@ use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_sql::plan::BoundQuery;
 use wellhead_sql::syntax::{Query, option};
-use wellhead_sql::{Mode, with_large_stack};
+use wellhead_sql::typing::{Typed, postgres};
+use wellhead_sql::{Mode, SqlType, with_large_stack};
 
 /// The rows of a query, and what SQL knows of their fields beyond the physical types.
 pub(super) struct PlannedQuery {
@@ -116,8 +117,11 @@ impl Catalog {
             count_unstorable(plan, &mut rows)?;
         }
         self.warnings.extend(with_large_stack(|| Ok(pitfalls::of_query(&bound, plan, &rows, cx)))?);
-        let (types, instants) =
+        let (mut types, instants) =
             (columns::result_types(&bound, &rows), columns::result_instants(&bound, &rows));
+        if self.is_application && !cx.describes {
+            use_milliseconds(plan, &mut rows, &mut types)?;
+        }
         Ok(PlannedQuery { rows, types, instants })
     }
 
@@ -202,6 +206,24 @@ fn locate(query: &Query, e: Error) -> Error {
     match wellhead_expr::sql::split_position(&e) {
         Some((why, _)) if query.annotations.is_generated => Error::new(e.code, why),
         _ => e,
+    }
+}
+
+/// The builders of an application would get a timestamp with microseconds as text. A key stays so,
+/// since cutting it could merge rows.
+fn use_milliseconds(plan: &mut Plan, rows: &mut Relation, types: &mut LogicalTypes) -> Result<()> {
+    let has_microseconds = |name: &String, ty: &mut SqlType| {
+        matches!(ty, SqlType::PgTimestamp | SqlType::PgTimestampTz) && !rows.is_key(name)
+    };
+    let cut = |(name, ty)| {
+        let value = postgres::to_classic(Typed::new(col(&name), ty));
+        (name, value.expr)
+    };
+    let columns: Vec<(String, Expr)> = types.extract_if(.., has_microseconds).map(cut).collect();
+    if columns.is_empty() {
+        Ok(())
+    } else {
+        rows.push(plan, NodeOp::Select { columns, keep: true })
     }
 }
 

@@ -89,6 +89,8 @@ impl Postgres {
         }
 
         match (functions::canonical(name), args.len()) {
+            // Unlike the operator, it never truncates.
+            _ if name == "divide" => self.classic_call(name, args),
             ("+" | "-" | "*" | "/" | "%", 2) => {
                 self.arithmetic(functions::canonical(name), args.remove(0), args.remove(0))
             }
