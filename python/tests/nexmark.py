@@ -251,7 +251,7 @@ QUERIES: Dict[str, Query] = {
 #: The same queries in SQL, as far as it says them in one statement.
 SQL: Dict[str, str] = {
     "q0": "SELECT * FROM bid",
-    "q1": "SELECT auction, bidder, price * 0.908 AS price, dateTime, extra FROM bid",
+    "q1": "SELECT auction, bidder, price * 0.908::float8 AS price, dateTime, extra FROM bid",
     "q2": "SELECT auction, price FROM bid WHERE auction % 123 = 0",
     "q3": """CREATE TABLE chosen AS SELECT * FROM auctions WHERE category = 10;
              CREATE TABLE near AS SELECT * FROM people WHERE state IN ('OR', 'ID', 'CA');

@@ -99,7 +99,7 @@ def test_a_join_with_a_debezium_table_finds_every_row(
         CREATE TABLE c (id {key_type.__name__} KEY, v int)
           WITH (topic = '{customers}', format = 'debezium_json');
         CREATE STREAM o (customer {key_type.__name__}) WITH (topic = '{orders}');
-        SELECT count(*) AS n FROM o JOIN c ON o.customer = c.id""")
+        SELECT count(*) AS n FROM o JOIN c FOR SYSTEM_TIME AS OF PROCTIME() ON o.customer = c.id""")
     with app:
         app.catch_up(60)
         assert [row["n"] for row in joined.to_pylist()] == [30]

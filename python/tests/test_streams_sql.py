@@ -79,7 +79,7 @@ def test_names():
         ("CREATE STREAM s WITH (format = 'avr')", "did you mean 'avro'"),
         ("SELECT n FROM clicks LIMIT 3", "LIMIT is only supported on a connection"),
         ("SHOW TOPICS", "only supported on a connection"),
-        ("INSERT INTO clicks VALUES ('a', 1, 2)", "only supported on a connection"),
+        ("INSERT INTO clicks VALUES ('a', 1, 2)", "VALUES needs a connection"),
     ],
 )
 def test_mistakes_tell_their_place_and_change_nothing(text, says):
@@ -122,7 +122,8 @@ def test_a_session_window_and_a_join():
     visits = app.sql(
         """
         CREATE TABLE visits AS
-          SELECT country, count(*) AS clicks FROM c JOIN users u ON c.user = u.id
+          SELECT country, count(*) AS clicks FROM c
+          JOIN users FOR SYSTEM_TIME AS OF PROCTIME() u ON c.user = u.id
           GROUP BY country, SESSION('5s') EMIT FINAL
         """
     )

@@ -10,7 +10,7 @@ from wellhead.admin import NewTopic
 from .engines import difference, final_rows, in_duckdb
 from .processes import TIMEOUT_S, Topics
 from .rows import Row
-from .statements import Case, Dialect
+from .statements import Case
 
 TRANSACTIONS = 24
 #: A query waits for the views that feed it.
@@ -30,7 +30,7 @@ def has_interval_join(case: Case) -> bool:
 
 
 def as_pipeline(case: Case, prefix: str) -> str:
-    statements = case.query.continuous(prefix, Dialect.CONNECTION).split(";\n")
+    statements = case.query.continuous(prefix).split(";\n")
     sources = len(case.query.relation.sources)
     declarations, queries = ";".join(statements[:sources]), ";".join(statements[sources:])
     return f"{declarations}; CREATE PIPELINE checked AS BEGIN {queries}; END"

@@ -11,7 +11,7 @@ import wellhead.streams as ws
 
 from . import statements
 from .rows import TABLES, draw_phases
-from .statements import Case, Dialect, Generator, Query, Relation, create, either, lookup, spell
+from .statements import LOOKUP, Case, Generator, Query, Relation, create, either, spell
 
 #: Seeds from here on draw nested statements.
 FIRST_SEED = 1_000_000
@@ -46,7 +46,7 @@ class NestedQuery(Query):
     @cached_property
     def is_table(self) -> bool:
         try:
-            ws.App("probe", "unused").sql(self._script("", "CREATE TABLE out AS ", Dialect.APP))
+            ws.App("probe", "unused").sql(self._script("", "CREATE TABLE out AS "))
         except ValueError as e:
             assert "would be a stream" in str(e), f"{e}\n{self.one_off('')}"
             return False
@@ -56,23 +56,22 @@ class NestedQuery(Query):
     def retracts(self) -> bool:
         return self.is_table
 
-    def continuous(self, prefix: str, dialect: Dialect = Dialect.APP) -> str:
-        head = create("TABLE" if self.is_table else "STREAM", "out", prefix)
-        return self._script(prefix, head, dialect)
+    def continuous(self, prefix: str) -> str:
+        return self._script(prefix, create("out", prefix, self.is_table))
 
     def one_off(self, prefix: str) -> str:
-        return self._script(prefix, "", Dialect.CONNECTION, "TEMPORARY ")
+        return self._script(prefix, "", "TEMPORARY ")
 
     def duckdb(self) -> str:
-        return spell(self._with(self.select), Dialect.DUCKDB)
+        return spell(self._with(self.select), duckdb=True)
 
     def _with(self, select: str) -> str:
         return ("WITH " + ",\n".join(self.named) + "\n" if self.named else "") + select
 
-    def _script(self, prefix: str, head: str, dialect: Dialect, scope: str = "") -> str:
+    def _script(self, prefix: str, head: str, scope: str = "") -> str:
         views = [f"CREATE {scope}VIEW {query}" for query in self.named if self.views]
         select = self.select if self.views else self._with(self.select)
-        return spell(";\n".join([*self._declarations(prefix, scope), *views, head + select]), dialect)
+        return spell(";\n".join([*self._declarations(prefix, scope), *views, head + select]))
 
 
 def draw_case(seed: int) -> Case:
@@ -140,7 +139,7 @@ class NestedGenerator(Generator):
             "UNNEST(o.sizes) WITH ORDINALITY",
             "LATERAL (SELECT unnest(o.sizes), generate_subscripts(o.sizes, 1))",
         )
-        length = either("length", "length", "cardinality")
+        length = either("cardinality", "length")
         return Rows(
             f"SELECT customer AS k, {self.pick('e.x', f'x + {length}(sizes)')} AS n, "
             f"concat(id, '.', i) AS u, {either('o._timestamp', 't')} AS ts "
@@ -226,7 +225,7 @@ class NestedGenerator(Generator):
         return self.joined(self.input(depth, True), self.input(depth - 1, True), on)
 
     def lookup(self, depth: int) -> Rows:
-        as_of = self.pick(lookup(), either(" FOR SYSTEM_TIME AS OF a.ts", ""))
+        as_of = self.pick(LOOKUP, either(" FOR SYSTEM_TIME AS OF a.ts", ""))
         return Rows(
             "SELECT a.k AS k, coalesce(b.n, a.n) AS n, concat(a.u, b.k) AS u, ts "
             f"FROM {self.input(depth, True)} a {self.pick('JOIN', 'LEFT JOIN')} "
@@ -264,7 +263,7 @@ class NestedGenerator(Generator):
             f"FROM {name}, range({count}) AS steps(i) WHERE ts < window_end)",
         )
         bounds = "window_start AS w, window_end AS e"
-        at = "'@', " + either("CAST(window_end AS bigint)", "window_end", "epoch_ms(window_end)")
+        at = "'@', " + either("epoch_ms(window_end)", "window_end")
         if self.chance(0.4):
             return Rows(f"SELECT k, n, concat(u, {at}) AS u, {bounds} FROM {source}")
         return Rows(

@@ -1,12 +1,11 @@
 """Draws a statement, its input and an edit from a seed.
 
-One text serves all engines. Where their spellings differ, `either` embeds all of them.
+One text serves all engines. Where DuckDB's spelling differs, `either` embeds both.
 """
 
 import random
 import re
 from dataclasses import dataclass, field, replace
-from enum import IntEnum
 
 from .formats import LOGICAL_COLUMNS, LOGICAL_EXPRESSIONS
 from .rows import SOURCES, TABLES, Record, draw_phases
@@ -15,30 +14,22 @@ EDITS = ("add aggregate", "reorder columns", "drop column", "int to float")
 SHAPES = ("aggregate", "window", "table join", "stream join", "join chain", "tables", "select")
 
 
-class Dialect(IntEnum):
-    APP = 1
-    DUCKDB = 2
-    CONNECTION = 3
+def either(ours: str, duckdb: str) -> str:
+    return f"«{ours}¦{duckdb}»"
 
 
-def either(app: str, duckdb: str, connection: str | None = None) -> str:
-    return f"«{app}¦{duckdb}¦{app if connection is None else connection}»"
+def spell(text: str, duckdb: bool = False) -> str:
+    return re.sub("«(.*?)¦(.*?)»", r"\2" if duckdb else r"\1", text)
 
 
-def spell(text: str, dialect: Dialect) -> str:
-    return re.sub("«(.*?)¦(.*?)¦(.*?)»", lambda spellings: spellings[dialect], text)
+#: Follows the name of a table that a stream looks up.
+LOOKUP = either(" FOR SYSTEM_TIME AS OF PROCTIME()", "")
 
 
-def create(kind: str, name: str, prefix: str) -> str:
-    """The start of a continuous query that writes a STREAM or a TABLE."""
-    if kind == "TABLE":
-        kind = either(kind, "", "MATERIALIZED VIEW")
+def create(name: str, prefix: str, is_table: bool) -> str:
+    """The start of a continuous query that writes a table or a stream."""
+    kind = "MATERIALIZED VIEW" if is_table else "STREAM"
     return f"CREATE {kind} {name} WITH (topic = '{prefix}{name}') AS "
-
-
-def lookup() -> str:
-    """Follows the name of a table that a stream looks up."""
-    return either("", "", " FOR SYSTEM_TIME AS OF PROCTIME()")
 
 
 @dataclass
@@ -97,24 +88,24 @@ class Query:
         sessions = self.window and self.window.kind == "SESSION" and not self.final
         return bool(sessions or self.relation.time is None)
 
-    def continuous(self, prefix: str, dialect: Dialect = Dialect.APP) -> str:
+    def continuous(self, prefix: str) -> str:
         """The program. It writes the topic `prefix + "out"`."""
         statements = self._declarations(prefix)
         for i, select in enumerate(self._branches()):
-            head = "INSERT INTO picked " if i else create("STREAM", "picked", prefix)
+            head = "INSERT INTO picked " if i else create("picked", prefix, is_table=False)
             statements.append(head + select)
         select = self._select() + (" EMIT FINAL" if self.final else "")
         if self.rollup:
-            statements.append(create("TABLE", "grouped", prefix) + select)
-        head = create("TABLE" if self.is_table else "STREAM", "out", prefix)
-        return spell(";\n".join([*statements, head + (self.rollup or select)]), dialect)
+            statements.append(create("grouped", prefix, is_table=True) + select)
+        head = create("out", prefix, self.is_table)
+        return spell(";\n".join([*statements, head + (self.rollup or select)]))
 
     def one_off(self, prefix: str) -> str:
         statements = [*self._declarations(prefix, "TEMPORARY "), self._with(self._select())]
-        return spell(";\n".join(statements), Dialect.CONNECTION)
+        return spell(";\n".join(statements))
 
     def duckdb(self) -> str:
-        return spell(self._with(self._select(duckdb=True)), Dialect.DUCKDB)
+        return spell(self._with(self._select(duckdb=True)), duckdb=True)
 
     def _declarations(self, prefix: str, scope: str = "") -> list[str]:
         statements = []
@@ -290,7 +281,7 @@ class Generator:
         case.loses_input = self.chance(0.2)
 
     def streams(self, shape: str) -> Relation:
-        numbers = ["o.seq", "o.qty", "o.price", f"o.sizes[{either('0', '1', '1')}]"]
+        numbers = ["o.seq", "o.qty", "o.price", "o.sizes[1]"]
         texts = ["o.id", "o.customer", "o.city"]
         relation = Relation("orders o", ["orders"], numbers, texts, ["o.seq"], "o.t")
         chain = self.rng.sample(["payments", "shipments", "customers"], 2)
@@ -303,7 +294,7 @@ class Generator:
             relation.numbers += numbers
             if source in TABLES:
                 kind = self.pick("JOIN", "LEFT JOIN")
-                relation.text += f" {kind} {source}{lookup()} {alias} ON o.customer = {key}"
+                relation.text += f" {kind} {source}{LOOKUP} {alias} ON o.customer = {key}"
                 continue
             span_ms = self.rng.choice([2000, 5000, 30_000])
             within = either(f" WITHIN '{span_ms}ms'", "")
@@ -328,7 +319,7 @@ class Generator:
         a, b = self.number(relation, depth - 1), self.number(relation, depth - 1)
         return self.pick(
             f"({a} {self.pick('+', '-')} {b})",
-            f"({a} {self.pick('* 4', either('/ 4', '/ 4', '/ 4.0'))})",
+            f"({a} {self.pick('* 4', '/ 4.0')})",
             f"{self.pick('coalesce', 'nullif', 'greatest', 'least')}({a}, {b})",
             f"abs({a})",
             f"length({self.text(relation)})",
