@@ -125,7 +125,7 @@ QUERIES = {
             SELECT category, max(price) AS paid FROM auction a JOIN bid b ON a.id = b.auction
             WHERE b.ms BETWEEN a.ms AND a.expires GROUP BY a.id, category)
         GROUP BY category""",
-        "TABLE",
+        "MATERIALIZED VIEW",
         "category",
     ),
     "q5": Query(
@@ -135,12 +135,12 @@ QUERIES = {
             HOP_COUNTS,
             f"PARTITION BY {BOUNDS} ORDER BY bids DESC, auction",
         ),
-        "TABLE",
+        "MATERIALIZED VIEW",
     ),
     "q6": Query(
         "average price by seller",
         f"SELECT seller, avg(CAST(price AS DOUBLE)) AS mean FROM ({LAST_SALES}) GROUP BY seller",
-        "TABLE",
+        "MATERIALIZED VIEW",
         "seller",
         events=3_000_000,
     ),
@@ -149,7 +149,7 @@ QUERIES = {
         first(
             f"window_start, {BID}", tumble("bid"), f"PARTITION BY {BOUNDS} ORDER BY price DESC, ms"
         ),
-        "TABLE",
+        "MATERIALIZED VIEW",
     ),
     "q8": Query(
         "new users",
@@ -159,13 +159,13 @@ QUERIES = {
         ON p.id = a.seller AND p.window_start = a.window_start AND p.window_end = a.window_end""",
         events=40_000_000,
     ),
-    "q9": Query("winning bids", WINNERS, "TABLE", "id", events=3_000_000),
+    "q9": Query("winning bids", WINNERS, "MATERIALIZED VIEW", "id", events=3_000_000),
     "q11": Query(
         "user sessions",
         f"""SELECT bidder, {BOUNDS}, count(*) AS bids
         FROM TABLE(SESSION(TABLE bid PARTITION BY bidder, DESCRIPTOR(ts), INTERVAL '10' SECOND))
         GROUP BY bidder, {BOUNDS}""",
-        "TABLE",
+        "MATERIALIZED VIEW",
     ),
     "q13": Query(
         "side input, as a temporal join",
@@ -185,14 +185,14 @@ QUERIES = {
     "q15": Query(
         "bidding statistics",
         f"SELECT bid_day, {STATISTICS} FROM {DATED_BIDS} GROUP BY bid_day",
-        "TABLE",
+        "MATERIALIZED VIEW",
         "bid_day",
     ),
     "q16": Query(
         "channel statistics",
         f"""SELECT channel, bid_day, max(date_format(ts, 'HH:mm')) AS last_minute, {STATISTICS}
         FROM {DATED_BIDS} GROUP BY channel, bid_day""",
-        "TABLE",
+        "MATERIALIZED VIEW",
         "channel, bid_day",
         events=3_000_000,
     ),
@@ -201,19 +201,19 @@ QUERIES = {
         f"""SELECT auction, bid_day, {counts(bids="*")}, min(price) AS lowest,
             max(price) AS highest, avg(CAST(price AS DOUBLE)) AS mean, sum(price) AS total
         FROM {DATED_BIDS} GROUP BY auction, bid_day""",
-        "TABLE",
+        "MATERIALIZED VIEW",
         "auction, bid_day",
     ),
     "q18": Query(
         "last bid",
         first(BID, "bid", "PARTITION BY bidder, auction ORDER BY ts DESC"),
-        "TABLE",
+        "MATERIALIZED VIEW",
         "bidder, auction",
     ),
     "q19": Query(
         "ten highest bids",
         top(10, f"{BID}, place", "bid", "PARTITION BY auction ORDER BY price DESC, ms"),
-        "TABLE",
+        "MATERIALIZED VIEW",
         "auction, place",
         events=3_000_000,
     ),

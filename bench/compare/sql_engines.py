@@ -43,7 +43,7 @@ class Job(NamedTuple):
     sources: list[Source]
     views: list[str]
     select: str
-    kind: str  # of Wellhead's result: STREAM, TABLE or MATERIALIZED VIEW
+    kind: str  # of Wellhead's result: STREAM or MATERIALIZED VIEW
     #: If Flink's result has updates, it writes upserts by this key, or else a Debezium changelog.
     upsert_key: str = ""
     is_changelog: bool = False
@@ -98,8 +98,6 @@ def check_offsets(address: str, group: str, topics: list[str]) -> None:
 @contextmanager
 def run_stored(address: str, job: Job, output: str) -> Iterator[float]:
     sql = ["--json", "--timeout", TIMEOUT_S, "shell", "-c"]
-    # On a connection, CREATE TABLE ... AS runs only once.
-    job = job._replace(kind="MATERIALIZED VIEW") if job.kind == "TABLE" else job
     # A one-off query waits until the queries that feed its topic have committed. It reads no rows.
     wait = f"SELECT count(*) FROM {output} WHERE false; SHOW QUERIES"
     script = f"{wellhead_script(job, output)};{wait}"

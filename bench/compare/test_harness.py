@@ -214,7 +214,7 @@ def test_each_nexmark_query_is_measured_or_named_as_omitted() -> None:
 
 
 def test_a_result_is_what_remains_of_its_changes() -> None:
-    job = Job([], [], "", "TABLE", is_changelog=True)
+    job = Job([], [], "", "MATERIALIZED VIEW", is_changelog=True)
     upserts = [("a", "1"), ("b", "2"), ("c", "3"), ("a", "2"), ("c", None)]
     changes = [(None, 1), (None, 2), (1, None), (None, 2)]
     debezium = [(None, json.dumps({"before": old, "after": new})) for old, new in changes]
