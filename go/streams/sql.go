@@ -117,10 +117,10 @@ func (b *Builder) Named(name string) (Rows, error) {
 	return r.Rows, nil
 }
 
-// SQL adds statements to the topology: CREATE STREAM or TABLE [AS], SELECT, INSERT INTO, SHOW,
-// DESCRIBE, EXPLAIN and DROP. They can refer to source topics, to relations registered with Name,
-// and to the results of earlier statements. An error includes the line and column, and leaves the
-// builder unchanged.
+// SQL adds statements to the topology: CREATE, SELECT, INSERT INTO, SHOW, DESCRIBE, EXPLAIN and
+// DROP. The SQL is PostgreSQL's, as on a connection, but every query is continuous. Statements can
+// refer to source topics, to relations registered with Name, and to the results of earlier
+// statements. An error includes the line and column, and leaves the builder unchanged.
 func (b *Builder) SQL(statements string) (*Result, error) {
 	return b.SQLContext(context.Background(), statements)
 }

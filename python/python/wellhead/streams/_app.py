@@ -187,8 +187,9 @@ class App:
             big = bids.filter("price > 100")
             app.sql("SELECT auction, count(*) FROM big GROUP BY auction, TUMBLE('10s')", big=big)
 
-        SELECT and CREATE ... AS return a Stream or Table, SHOW and DESCRIBE a list of (name,
-        description), and EXPLAIN a string. Other statements return None.
+        The SQL is PostgreSQL's, as on a connection, but every query is continuous. SELECT and
+        CREATE ... AS return a Stream or Table, SHOW and DESCRIBE a list of (name, description), and
+        EXPLAIN a string. Other statements return None.
 
         Statements can use this call's keyword arguments, names registered with `name`, the app's
         source topics, and the results of earlier statements, which `app.stream("x")` and
