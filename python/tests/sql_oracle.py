@@ -15,6 +15,8 @@ import wellhead.streams as ws
 #: A topic, a partition and its records. None is a restart.
 Batch = tuple[str, int, list[Any]] | None
 
+#: Follows the name of a table that a stream looks up.
+LOOKUP = "FOR SYSTEM_TIME AS OF PROCTIME()"
 WINDOW = re.compile(
     r"TABLE\(\s*(?:TUMBLE|HOP)\(TABLE (\w+), DESCRIPTOR\((\w+)\),"
     r"(?: INTERVAL '(\d+)' SECOND,)? INTERVAL '(\d+)' SECOND\)\)"
@@ -69,7 +71,7 @@ def run_continuous(
 
 def assert_same(rows: list[dict[str, Any]], db: duckdb.DuckDBPyConnection, sql: str) -> None:
     """Compares the columns that DuckDB returns. A table also has the columns of its key."""
-    cursor = db.execute(WINDOW.sub(_windows_in_duckdb, sql))
+    cursor = db.execute(WINDOW.sub(_windows_in_duckdb, sql).replace(LOOKUP, ""))
     names = [column[0] for column in cursor.description]
     want = Counter(tuple(map(comparable, row)) for row in cursor.fetchall())
     got = Counter(tuple(comparable(row[name]) for name in names) for row in rows)

@@ -9,7 +9,7 @@ import duckdb
 import nexmark as nx
 import pyarrow
 import pytest
-from sql_oracle import Batch, assert_same, run_continuous, windows
+from sql_oracle import LOOKUP, Batch, assert_same, run_continuous, windows
 from test_nexmark import FIRST, batches
 
 import wellhead.streams as ws
@@ -68,7 +68,8 @@ QUERIES = {
     12: f"""WITH arrivals AS (SELECT bidder, proctime() AS arrived FROM bid)
             SELECT bidder, window_end, count(*) AS bids FROM {windows("arrivals", "arrived", 10)}
             GROUP BY window_start, window_end, bidder""",
-    13: "SELECT auction, price, dateTime, label FROM bid JOIN labels ON auction % 10000 = n",
+    13: f"""SELECT auction, price, dateTime, label
+            FROM bid JOIN labels {LOOKUP} ON auction % 10000 = n""",
     14: """SELECT bidder, price * 0.908 AS euros, occurrences(extra, 'c') AS letters,
                CASE WHEN hour(dateTime) BETWEEN 8 AND 18 THEN 'day'
                     WHEN hour(dateTime) IN (7, 19) THEN 'twilight' ELSE 'night' END AS light

@@ -11,6 +11,7 @@ from wellhead.admin import NewPartitions, NewTopic
 from wellhead.streams import App
 
 COUNT = "SELECT k, count(*) AS n FROM a GROUP BY k"
+LOOKUP = "a JOIN b FOR SYSTEM_TIME AS OF PROCTIME()"
 
 
 class Shop:
@@ -82,7 +83,7 @@ def test_a_rebuild_joins_old_rows_with_a_table_that_is_added(shop):
     shop.write("b", [("ann", 7)], timestamp=1000)
     shop.write("a", [("ann", 1)] * 3)
     shop.run(COUNT)
-    joined = "SELECT sum(b.v) AS total FROM a JOIN b ON a.k = b.id"
+    joined = f"SELECT sum(b.v) AS total FROM {LOOKUP} ON a.k = b.id"
     assert shop.run(f"{COUNT}; {joined}") == [{"total": 21}]
 
 
@@ -121,7 +122,7 @@ def test_input_that_retention_deleted_is_reported(shop):
 def test_a_join_finds_every_row(shop, starts_first, column, partitioner, partitions, key_format):
     shop.create("a", 3)
     shop.create("b", partitions)
-    query = f"SELECT count(*) AS n FROM a JOIN b ON a.{column} = b.id"
+    query = f"SELECT count(*) AS n FROM {LOOKUP} ON a.{column} = b.id"
     app = shop.build(query, v="string", key_format=key_format)
     if starts_first:
         app.start().wait_running(60)
