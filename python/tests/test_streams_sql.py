@@ -46,6 +46,28 @@ def test_sql_over_streams_and_a_builder_over_what_sql_made():
     assert d.table(sums).column("total").to_pylist() == [5, 1]  # the first window is closed, and can be asked for
 
 
+@pytest.mark.parametrize("value", ["to_timestamp(n)", "at::timestamp", "TIMESTAMP '1970-01-01 00:00:07'"])
+def test_a_computed_time_reaches_the_builders_as_a_timestamp(value):
+    app, seen = App("sql"), []
+    clicks_of(app)
+    times = app.sql(f"SELECT {value} AS x FROM clicks")
+    assert times.schema == {"x": "timestamp"}
+    times.foreach(lambda frame: seen.extend(row["x"] for row in frame.to_pylist()))
+    times.filter(col("x") > dt.datetime.fromtimestamp(6, dt.UTC)).to("out")
+    d = TestDriver(app)
+    d.pipe("clicks", {"n": 7, "at": 7000})
+    assert seen == [dt.datetime.fromtimestamp(7, dt.UTC)]
+    assert d.values("out") == [{"x": 7000}]
+
+
+def test_a_key_with_microseconds_stays_text_so_that_no_groups_merge():
+    app = App("sql")
+    clicks_of(app)
+    counts = "SELECT {} AS x, count(*) AS c FROM clicks GROUP BY 1"
+    assert app.sql(counts.format("to_timestamp(n)")).schema["x"] == "string"
+    assert app.sql(counts.format("to_timestamp(n)::timestamptz(3)")).schema["x"] == "timestamp"
+
+
 def test_names():
     app = App("sql")
     clicks = clicks_of(app, name="c")
