@@ -5,12 +5,10 @@ The scripts in `programs/` are their statements in PostgreSQL's dialect. Each qu
 """
 
 import re
-from pathlib import Path
 
 import wellhead
 from confluent_kafka.admin import AdminClient
 from wellhead import dbapi
-from wellhead.streams import App
 
 import kit
 from wire import PATIENCE_S
@@ -56,12 +54,3 @@ def execute_with_one_of(db: wellhead.Connection, statement: str, ids: list[str])
             assert "cannot adopt" in str(e), e
             refusals.append(str(e))
     raise AssertionError("\n".join([f"no application fits {statement}", *refusals]))
-
-
-def run_as_program(address: str, id_: str, script: str, state: Path) -> None:
-    """For a statement whose state no spelling in PostgreSQL's dialect keeps."""
-    app = App(id_, address, state_dir=state)
-    app.sql(script)
-    with app:
-        app.wait_running(PATIENCE_S)
-        app.catch_up(PATIENCE_S)

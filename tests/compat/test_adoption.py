@@ -9,15 +9,20 @@ import wellhead
 from confluent_kafka import Consumer
 from confluent_kafka.admin import AdminClient
 from wellhead import dbapi
+from wellhead.streams import App
 
 import kit
 from cluster import Node
 from kit import WELLHEAD, Server
 from make_connections import start
-from test_data import PER_WHO_ID, Json, send_more_visits, unpack
+from test_data import Json, send_more_visits, unpack
 from wire import PATIENCE_S
 
 PER_MINUTE_ID = "wellhead-sql-46b2ecb2769b7981"
+PER_WHO_ID = "wellhead-sql-8916e78ab6f97377"
+NAMED_ID = "wellhead-sql-b3b7403ee536f5a5"
+PEOPLE = """CREATE TABLE people (id text PRIMARY KEY, name text, since timestamp)
+    WITH (timestamp = 'since')"""
 VISITS = """CREATE STREAM visits (who text KEY, page text, ms bigint, at timestamp)
     WITH (timestamp = 'at')"""
 ACLS = ("super.users=User:root", "allow.everyone.if.no.acl.found=true")
@@ -156,13 +161,11 @@ def test_a_restored_view_continues_from_its_state(expected: Json, tmp_path: Path
 
 def test_an_insert_continues_without_repeating_its_rows(server: Server, expected: Json) -> None:
     """The stream `named` has one row for each visit that found its person."""
-    named = "wellhead-sql-b3b7403ee536f5a5"
     kit.shell(
         server.address,
-        f"""CREATE TABLE people (id text PRIMARY KEY, name text, since timestamp)
-          WITH (timestamp = 'since');
+        f"""{PEOPLE};
         CREATE STREAM named (who text KEY, page text, name text);
-        CREATE QUERY naming WITH (application = '{named}') AS INSERT INTO named
+        CREATE QUERY naming WITH (application = '{NAMED_ID}') AS INSERT INTO named
           SELECT v.who, page, name
           FROM visits v JOIN people FOR SYSTEM_TIME AS OF PROCTIME() AS p ON v.who = p.id""",
     )
@@ -171,5 +174,14 @@ def test_an_insert_continues_without_repeating_its_rows(server: Server, expected
     count = sum(row["n"] for row in expected["clean"]["tables"]["per_name"].values())
     assert kit.shell(server.address, "SELECT count(*) AS n FROM named") == [{"n": count}]
     kit.shell(server.address, "TERMINATE naming")
-    kit.until(lambda: not resources(server.address, named))
+    kit.until(lambda: not resources(server.address, NAMED_ID))
     assert kit.shell(server.address, "SELECT count(*) AS n FROM named") == [{"n": count}]
+
+
+def test_a_program_with_an_unported_lookup_is_refused(server: Server, tmp_path: Path) -> None:
+    """Its JOIN is a regular one now, whose state would lack the deleted visits."""
+    app = App(NAMED_ID, server.address, state_dir=tmp_path / "state")
+    app.sql(f"""{VISITS}; {PEOPLE};
+        CREATE STREAM named AS SELECT v.who, page, name FROM visits v JOIN people ON who = id""")
+    with pytest.raises(wellhead.KafkaException, match="unbounded_join.* must be rebuilt"), app:
+        app.wait_running(PATIENCE_S)

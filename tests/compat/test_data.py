@@ -31,16 +31,6 @@ OUT_OF_ORDER_SEQUENCE = 45
 Json = dict[str, Any]
 Check = Callable[[Path, Json], list[str]]
 
-#: No spelling of `avg` in PostgreSQL's dialect keeps this state, so a program continues it.
-PER_WHO_ID = "wellhead-sql-8916e78ab6f97377"
-PER_WHO = """
-    CREATE STREAM visits (who string KEY, page string, ms int, at timestamp)
-      WITH (timestamp = 'at');
-    CREATE TABLE per_who AS
-      SELECT who, count(*) AS n, sum(ms) AS total, min(ms) AS least, max(ms) AS most,
-        avg(ms) AS mean, count(DISTINCT page) AS pages
-      FROM visits GROUP BY who"""
-
 
 def unpack(fixture: str, root: Path) -> Json:
     """Puts a fixture into `root`, and gives what must be in it."""
@@ -67,7 +57,6 @@ def check_programs(root: Path, expected: Json) -> list[str]:
     with Server(root / "clean") as s:
         send_more_visits(s.address, expected)
         if "per_who" in clean["tables"]:
-            adoption.run_as_program(s.address, PER_WHO_ID, PER_WHO, root / "state-sql")
             adoption.adopt(s.address, (PROGRAMS / "state.sql").read_text())
         kit.run_python(s.address, root / "state-python")
         return differences(clean["tables"], kit.tables(s.address, list(clean["tables"])), "tables")
