@@ -5,16 +5,13 @@ The input comes in numbered batches, and the fixture has the first one. In the c
 """
 
 import json
-import sys
 from collections.abc import Callable, Iterable
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import ROUND_DOWN, Decimal
-from pathlib import Path
 from typing import Any
 
 import kit
 from cluster import Json
-from kit import PROGRAMS
 from make_topics import send
 
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -64,10 +61,6 @@ def write(address: str, batch: int) -> None:
     for topic, rows in {"orders": sales, "sales": sales, "refunds": refunds}.items():
         records = [(0, None, json.dumps(r, default=encode), None, epoch_ms(r["at"])) for r in rows]
         send(address, topic, records, enable_idempotence=True)
-
-
-def run_program(address: str, state: Path) -> None:
-    kit.run(sys.executable, PROGRAMS / "classic.py", address, state)
 
 
 def sales_of(batches: int) -> list[Json]:
@@ -207,7 +200,7 @@ def assert_equal(name: str, found: Result, expected: Result) -> None:
 
 
 def check_relations(db: Any, expected: dict[str, Result]) -> None:
-    """Reads in PostgreSQL's dialect. A query first waits for the stored queries that feed it."""
+    """A query first waits for the stored queries that feed it."""
     for name, result in expected.items():
         cursor = db.execute(f"SELECT * FROM {name}")
         columns = " ".join(column[0] for column in cursor.description)

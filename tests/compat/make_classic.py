@@ -44,7 +44,7 @@ def populate(d: Deployment) -> None:
         db.execute("SELECT * FROM labels")  # waits until the lookup has the shops
         classic.write(d.address, 0)
         classic.check_relations(db, classic.views(1) | classic.queries(1))
-    classic.run_program(d.address, d.folder / "state")
+    kit.run(sys.executable, PROGRAMS / "classic.py", d.address, d.folder / "state")
     classic.check_topics(d.address, classic.program(1))
     delete_input(d)
 

@@ -5,13 +5,24 @@ from pathlib import Path
 
 import pytest
 import wellhead
+from wellhead.streams import App
 
 import classic
 from make_classic import delete_input, start
 from test_data import unpack
+from wire import PATIENCE_S
 
-# The view `parts` has a subscript on purpose, and its readers get this warning.
-pytestmark = pytest.mark.filterwarnings("ignore:.*list indexes start at 0")
+#: The statements of programs/classic.py, ported as the upgrade notes say.
+PORTED = """
+CREATE STREAM sales (id bigint, shop text, qty bigint, price numeric(10,2), tags text[],
+  day date, at timestamp, total AS qty * price) WITH (timestamp = 'at');
+CREATE TABLE app_totals AS
+  SELECT list_get(tags, 0) AS tag, count(*), sum(divide(qty, 2)) AS halves, sum(total) AS total,
+    float_avg(qty) AS mean_qty, max(day) AS last_day
+  FROM sales GROUP BY 1;
+CREATE TABLE app_minutes AS
+  SELECT shop, count(*) AS n FROM sales WINDOW TUMBLING (SIZE 1 MINUTE) GROUP BY shop;
+"""
 
 
 @pytest.fixture
@@ -54,12 +65,37 @@ def test_stored_queries_continue_from_their_state(root: Path) -> None:
             delete_input(d)
 
 
+def run_program(address: str, root: Path, script: str) -> None:
+    app = App("classic-program", address, state_dir=root / "state")
+    app.sql(script)
+    with app:
+        app.wait_running(PATIENCE_S)
+        app.catch_up(PATIENCE_S)
+
+
 @pytest.mark.usefixtures("state_source")
-def test_an_application_continues_from_its_state(root: Path) -> None:
+def test_a_ported_application_continues_from_its_state(root: Path) -> None:
     with start(root) as d:
         assert not d.read("sales")
         classic.check_topics(d.address, classic.program(1))
 
         classic.write(d.address, 1)
-        classic.run_program(d.address, root / "state")
+        run_program(d.address, root, PORTED)
+        classic.check_topics(d.address, classic.program(2))
+
+
+def test_an_unported_expression_does_not_continue_the_old_state(root: Path) -> None:
+    """Each has another meaning now. Its state cannot be rebuilt, so it waits for the port."""
+    with start(root) as d:
+        classic.write(d.address, 1)
+        for ported, unported, reason in [
+            ("list_get(tags, 0)", "tags[0]", "its key .* is computed differently"),
+            ("divide(qty, 2)", "qty / 2", 'aggregate "halves" is computed differently'),
+            ("float_avg(qty)", "avg(qty)", "aggregate .* is new"),
+        ]:
+            with pytest.raises(wellhead.KafkaException, match=f"{reason}.*state is unchanged"):
+                run_program(d.address, root, PORTED.replace(ported, unported))
+        classic.check_topics(d.address, classic.program(1))
+
+        run_program(d.address, root, PORTED)
         classic.check_topics(d.address, classic.program(2))

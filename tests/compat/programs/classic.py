@@ -1,6 +1,6 @@
 """The `app.sql` program whose state is in classic-v5. Usage: classic.py ADDRESS STATE_FOLDER
 
-It processes the current input, and ends.
+It needs release 0.5.0, and test_classic.py has its port. It processes the current input, and ends.
 """
 
 import sys
