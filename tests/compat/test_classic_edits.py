@@ -83,7 +83,8 @@ def test_a_converted_query_keeps_its_state(d: Deployment, db: Connection) -> Non
             divide(sum(qty), 8) AS eighth, max(day) AS last_day
           FROM sales GROUP BY shop;
         CREATE OR REPLACE MATERIALIZED VIEW closed AS
-          SELECT shop, sum(qty) AS qty FROM sales GROUP BY shop, TUMBLE('1 minute') EMIT FINAL;
+          SELECT shop, window_start, window_end, sum(qty) AS qty
+          FROM sales GROUP BY shop, TUMBLE('1 minute') EMIT FINAL;
         CREATE OR REPLACE STREAM labels AS
           SELECT x.shop, x.id, s.city, x.tags[2] AS size
           FROM sales x JOIN shops FOR SYSTEM_TIME AS OF PROCTIME() AS s ON x.shop = s.shop;
