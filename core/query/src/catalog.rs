@@ -17,7 +17,7 @@ type Tables = HashMap<(String, TableOptions), Table>;
 pub struct QueryCatalog<'a> {
     pub request: &'a Request<'a>,
     pub warnings: QueryWarnings,
-    /// The dialect `postgres` has a type for all digits of a time, but a window cannot use it.
+    /// SQL has a type for all digits of a time, but a window cannot use it.
     uses_microseconds: bool,
     resolved: Mutex<Tables>,
 }

@@ -1,5 +1,4 @@
 //! A connection runs every statement. What it creates is stored, unless it is TEMPORARY.
-//! Its dialect is `postgres`, until SET changes it.
 //!
 //! A one-off query first waits for the stored queries that feed it, and fails if one is stopped. A
 //! lookup by key waits only if this process has changed something since that table's last lookup.
@@ -121,7 +120,7 @@ impl Connection {
         if let Some(found) = self.repeat_lookup(script, parameters, self.names().topics.timeout) {
             return Ok(found);
         }
-        parameters.for_connection().apply(script, |bound| {
+        parameters.apply(script, |bound| {
             let statements = self.parse(bound)?;
             let result = self.statements(&statements, keep_waiting)?;
             if let [one] = &statements[..] {
@@ -153,7 +152,7 @@ impl Connection {
         keep_waiting: &mut dyn FnMut() -> bool,
         each: &mut EachPart<'_>,
     ) -> Result<Output> {
-        parameters.for_connection().apply(query, |bound| {
+        parameters.apply(query, |bound| {
             let statements = self.parse(bound)?;
             check_all_end(&statements)?;
             match &statements[..] {
@@ -175,7 +174,7 @@ impl Connection {
         parameters: &Parameters,
         keep_waiting: &mut dyn FnMut() -> bool,
     ) -> Result<Option<PushQuery>> {
-        parameters.for_connection().apply(script, |bound| {
+        parameters.apply(script, |bound| {
             let statements = self.parse(bound)?;
             let [earlier @ .., last @ Parsed { statement: Statement::Select(select), .. }] =
                 &statements[..]
@@ -249,7 +248,7 @@ impl Connection {
         let in_row = |number: usize, e: Error| {
             e.reworded(format!("with the parameters of row {number}: {}", e.message()))
         };
-        let (template, mut statements) = (Template::new(statement, true)?, Vec::<Parsed>::new());
+        let (template, mut statements) = (Template::new(statement)?, Vec::<Parsed>::new());
         for (parameters, number) in sets.iter().zip(1..) {
             let parsed = template.apply(parameters, |text| one_change(self.parse(text)?));
             let parsed = parsed.map_err(|e| in_row(number, e))?;
@@ -285,7 +284,7 @@ impl Connection {
 
     /// Starts a continuous query. It needs no EMIT.
     pub fn subscribe(&self, query: &str, parameters: &Parameters) -> Result<PushQuery> {
-        parameters.for_connection().apply(query, |query| {
+        parameters.apply(query, |query| {
             let statements = parse::parse_script(&self.with_dialect(query), Grammar::Application)?;
             let [parsed @ Parsed { statement: Statement::Select(select), .. }] = &statements[..]
             else {

@@ -1,4 +1,4 @@
-//! Runs queries, SHOW, DESCRIBE and EXPLAIN.
+//! Runs queries, SHOW and EXPLAIN.
 
 use crate::bounded::StreamsEngine;
 use crate::engine::{self, Engine, EngineOptions};
@@ -81,7 +81,7 @@ impl Session {
         scope.complete().map_err(|e| parsed.position.annotate(&e))
     }
 
-    /// Runs a statement that [`Statement::is_read`].
+    /// Runs a statement that [`Statement::is_read`], other than the DESCRIBE of a name.
     pub fn read(&mut self, parsed: &Parsed, scope: &Scope, sink: &mut dyn RowSink) -> Result<()> {
         sink.warnings(scope.warnings.clone());
         let outcome = match &parsed.statement {
@@ -89,9 +89,7 @@ impl Session {
                 self.one_off(&one_off_query(query, *describes)?, scope, sink)
             }
             Statement::Select(query) => self.push(query, scope, sink),
-            local @ (Statement::Explain(_) | Statement::Describe(_)) => {
-                describe(local, scope, sink)
-            }
+            query @ Statement::Explain(_) => explain(query, scope, sink),
             Statement::Show(what) if *what != Show::Queries => self.show(*what, sink),
             _ => self.forward(parsed, sink),
         };
@@ -218,14 +216,10 @@ impl Session {
     }
 }
 
-fn describe(statement: &Statement, scope: &Scope, sink: &mut dyn RowSink) -> Result<()> {
-    match (execute(&mut scope.catalog.clone(), statement)?.result, statement) {
-        (QueryResult::Rows(columns), Statement::Describe(name)) => {
-            sink.warnings(scope.warnings.iter().cloned().chain(scope.provenance(name)).collect());
-            sink.listing(["column", "type"], columns)
-        }
-        (QueryResult::Text(plan), _) => sink.message(plan),
-        _ => unreachable!("DESCRIBE has rows, and EXPLAIN a text"),
+fn explain(statement: &Statement, scope: &Scope, sink: &mut dyn RowSink) -> Result<()> {
+    match execute(&mut scope.catalog.clone(), statement)?.result {
+        QueryResult::Text(plan) => sink.message(plan),
+        _ => unreachable!("EXPLAIN has a text"),
     }
 }
 

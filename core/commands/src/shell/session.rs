@@ -67,7 +67,7 @@ impl Session {
 
     /// Waits until the stored queries have processed their input, before an embedded broker closes.
     pub fn catch_up(&self) {
-        match self.connection.names().client.catch_up_with_warnings(self.cluster.timeout) {
+        match self.connection.names().client.catch_up(self.cluster.timeout) {
             Ok(warnings) => warnings.iter().for_each(note),
             Err(e) => {
                 note(format!("the stored queries continue at the next start: {}", e.message()));
@@ -82,7 +82,7 @@ impl Session {
     /// Runs all statements of a text, which is read whole before the first is run. The first that
     /// fails ends it.
     pub fn script(&mut self, text: &str) -> CommandResult {
-        let bound = self.parameters.for_connection().bind(text)?;
+        let bound = self.parameters.bind(text)?;
         self.run_script(&bound.text).map_err(|f| f.map_message(|m| bound.relocate_message(m)))
     }
 

@@ -28,7 +28,7 @@ impl Script {
         request: &Request<'_>,
         run: impl FnOnce(&[Parsed]) -> Result<()>,
     ) -> Result<()> {
-        let parameters = Parameters::from_json(&self.params)?.for_connection();
+        let parameters = Parameters::from_json(&self.params)?;
         let outcome = parameters.apply(&self.sql, |text| {
             let mut statements = parse_connection_script(text, &Postgres::default())?;
             statements.retain(|parsed| !matches!(parsed.statement, Statement::Set(_)));

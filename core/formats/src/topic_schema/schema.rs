@@ -80,8 +80,7 @@ impl TopicSchema {
         key.chain(&self.value).cloned().collect()
     }
 
-    /// Gives the columns with microseconds the type of the dialect `postgres`. An event time keeps
-    /// its milliseconds.
+    /// Gives the columns with microseconds PostgreSQL's type. An event time keeps its milliseconds.
     #[doc(hidden)]
     pub fn use_microseconds(&mut self, is_event_time: &dyn Fn(&str) -> bool) {
         for column in self.value.iter_mut().filter(|_| self.format == Format::Json) {

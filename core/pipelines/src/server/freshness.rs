@@ -7,11 +7,8 @@ use super::node::{Node, Synced};
 use super::session::Session;
 use super::shadowing;
 use crate::catalog::{DesiredState, Object};
-use crate::protocol::{Lookup, NodeRequest, QueryState, ReadWarnings, incomplete, out_of_date};
+use crate::protocol::{QueryState, ReadWarnings, incomplete, out_of_date};
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::time::Duration;
-use wellhead_base::Code;
 use wellhead_base::lock::Mutex;
 use wellhead_broker::extension::{Identity, Kind, Operation};
 use wellhead_sql::is_postgres;
@@ -20,11 +17,6 @@ use wellhead_sql::is_postgres;
 const STATUS_TTL_MS: i64 = 1_000;
 /// They must stay fast while the catalog has no leader, so they then ask less often.
 const OUTAGE_TTL_MS: i64 = 5_000;
-/// For this long after a node's start, a backlog may still be passing through a chain of queries.
-const STARTUP_MS: i64 = 10_000;
-/// How long one lookup request waits for queries.
-const WAIT_MAX_MS: u64 = 1_000;
-const BEHIND: &str = "is behind its input";
 
 /// The warnings for a read of these topics or, without any, for the caller's stopped queries.
 pub fn warnings(session: &Session<'_>, topics: Option<BTreeSet<String>>) -> ReadWarnings {
@@ -44,46 +36,27 @@ pub fn warnings(session: &Session<'_>, topics: Option<BTreeSet<String>>) -> Read
 
 /// The same for pull queries, which cannot afford to ask the catalog's leader each time.
 pub struct LookupFreshness {
-    started_ms: i64,
     /// When the leader's last response expires. There is none after a failure.
     cached: Mutex<(i64, Option<Synced>)>,
 }
 
 impl LookupFreshness {
-    pub fn new(node: &Node) -> LookupFreshness {
-        LookupFreshness { started_ms: node.now_ms(), cached: Mutex::new((i64::MIN, None)) }
+    pub fn new() -> LookupFreshness {
+        LookupFreshness { cached: Mutex::new((i64::MIN, None)) }
     }
 
-    /// Call it before the topic is read. A fresh lookup waits for queries that have just started.
-    pub fn check(
-        &self,
-        node: &Node,
-        caller: &Identity,
-        topic: &str,
-        lookup: &Lookup,
-    ) -> ReadWarnings {
+    /// Returns the warnings. Call it before the topic is read.
+    pub fn check(&self, node: &Node, caller: &Identity, topic: &str, fresh: bool) -> Vec<String> {
         if !node.cached_catalog().jobs().any(|(_, job)| job.writes.contains(topic)) {
-            return ReadWarnings::default();
+            return Vec::new();
         }
-        let Some(synced) = self.statuses(node, lookup.fresh) else {
+        let Some(synced) = self.statuses(node, fresh) else {
             let why = "the state of its query is unknown, because the catalog is unavailable";
-            return ReadWarnings { lines: vec![out_of_date(why)], is_transient: true };
+            return vec![out_of_date(why)];
         };
 
         let (session, topics) = (Session::new(node, caller, synced), [topic.to_owned()].into());
-        let mut warnings = writer_warnings(&session, &topics);
-        let is_starting = lookup.has_waited || node.now_ms() - self.started_ms < STARTUP_MS;
-        if warnings.lines.is_empty()
-            && lookup.fresh
-            && lookup.wait_ms > 0
-            && is_starting
-            && let Some(query) = await_input(&session, &topics, lookup.wait_ms.min(WAIT_MAX_MS))
-        {
-            let lines = vec![out_of_date(&cause(&session, query, BEHIND))];
-            return ReadWarnings { lines, is_transient: true };
-        }
-        warnings.lines.extend(writer_losses(&session, &topics));
-        warnings
+        [writer_warnings(&session, &topics).lines, writer_losses(&session, &topics)].concat()
     }
 
     fn statuses(&self, node: &Node, fresh: bool) -> Option<Synced> {
@@ -98,26 +71,6 @@ impl LookupFreshness {
         *self.cached.lock() = (node.now_ms() + ttl_ms, synced.clone());
         synced
     }
-}
-
-/// Waits for the writers of these topics, upstream first. Returns one that has not finished.
-fn await_input<'a>(
-    session: &'a Session<'_>,
-    topics: &BTreeSet<String>,
-    wait_ms: u64,
-) -> Option<&'a Arc<Object>> {
-    let (node, started_ms) = (session.node, session.node.now_ms());
-    for (query, _) in session.catalog.upstream(topics) {
-        for (_, to) in session.catalog.nodes_of(query) {
-            let timeout_ms = wait_ms.saturating_sub(node.now_ms().abs_diff(started_ms));
-            let request = NodeRequest::AwaitInput { id: query.id, timeout_ms };
-            let outcome = node.call::<()>(to, &request, Duration::from_millis(2 * wait_ms));
-            if outcome.is_err_and(|e| e.code != Code::INVALID_REQUEST) {
-                return Some(query);
-            }
-        }
-    }
-    None
 }
 
 fn writer_warnings(session: &Session<'_>, topics: &BTreeSet<String>) -> ReadWarnings {
@@ -171,7 +124,7 @@ fn delay(session: &Session<'_>, query: &Object) -> Option<Delay> {
     let (state, is_stopped) = match status.state {
         _ if query.desired == DesiredState::Paused => ("is paused", true),
         QueryState::Running if !status.is_behind => return None,
-        QueryState::Running | QueryState::Waiting => (BEHIND, false),
+        QueryState::Running | QueryState::Waiting => ("is behind its input", false),
         QueryState::Parked => ("is parked", true),
         // One failure is normal during a failover.
         QueryState::Failed => ("has failed", status.restarts > 1),

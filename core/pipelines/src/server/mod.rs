@@ -100,7 +100,7 @@ impl Extension for QueryServer {
     fn start(host: Host) -> Result<QueryServer> {
         let (node, views) = (Arc::new(Node::new(host)?), Arc::new(Views::default()));
         let runner = Arc::new(Runner::new(node.clone(), views.clone()));
-        let freshness = LookupFreshness::new(&node);
+        let freshness = LookupFreshness::new();
         Ok(QueryServer { node, leader: Leader::default(), runner, views, freshness })
     }
 

@@ -1,4 +1,4 @@
-//! Pull queries: turns conditions on a table's key into a range of encoded keys, and reads it from
+//! Pull queries: turns equalities on a table's key into a range of encoded keys, and reads it from
 //! this node's view of the table.
 
 use super::freshness::LookupFreshness;
@@ -7,11 +7,11 @@ use super::session::Session;
 use super::shadowing;
 use super::view::{ViewColumns, Views};
 use crate::catalog::{Object, plain_source};
-use crate::protocol::{Condition, FoundRows, Lookup, ReadWarnings, needs_local_engine};
+use crate::protocol::{Condition, FoundRows, Lookup, needs_local_engine};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::Value;
 use std::ops::Range;
-use wellhead_base::{Error, Result};
+use wellhead_base::Result;
 use wellhead_broker::extension::{Identity, Kind, Operation};
 use wellhead_streams::expr::parse_millis;
 use wellhead_streams::logical::SqlType;
@@ -21,8 +21,6 @@ use wellhead_streams::{Field, Keys, Schema, Type};
 
 const RESULT_ROWS_MAX: usize = 10_000;
 const RESULT_BYTES_MAX: usize = 4 << 20;
-/// An encoded column begins with 0 if it is null, and otherwise with this byte.
-const NOT_NULL: u8 = 1;
 /// After a key prefix, this byte sorts after every key with that prefix.
 const AFTER_PREFIX: u8 = 0xff;
 
@@ -56,11 +54,10 @@ pub fn execute(
     };
     let (fields, types) = (view.columns.fields.clone(), view.columns.types.clone());
     let projection = projection(&view.columns, lookup)?;
-    check_key_is_visible(&view.columns, view.source.key.len(), lookup)?;
     check_key_is_comparable(&view.columns, lookup)?;
     let range = key_range(&view.source.key, lookup)?;
 
-    let ReadWarnings { mut lines, is_transient } = freshness.check(node, caller, topic, lookup);
+    let mut lines = freshness.check(node, caller, topic, lookup.fresh);
     let unreadable = view.await_current(node.now_ms(), lookup.fresh)?;
     lines.extend((!unreadable.is_empty()).then_some(unreadable));
 
@@ -76,7 +73,7 @@ pub fn execute(
         rows.push(BASE64_STANDARD.encode(row));
         Ok(())
     })?;
-    Ok(FoundRows { fields, types, projection, rows, warning: lines.join("\n"), is_transient })
+    Ok(FoundRows { fields, types, projection, rows, warning: lines.join("\n") })
 }
 
 fn source_of(node: &Node, caller: &Identity, table: &Object) -> Result<(Source, ViewColumns)> {
@@ -92,31 +89,17 @@ fn source_of(node: &Node, caller: &Identity, table: &Object) -> Result<(Source, 
     Ok((source, ViewColumns { fields, types, listed }))
 }
 
-/// A caller cannot know a generated key such as `_row_id`, so its lookup would miss every row.
-fn check_key_is_visible(columns: &ViewColumns, key_len: usize, lookup: &Lookup) -> Result<()> {
-    let given = columns.fields[..key_len.min(lookup.key.len())].iter().enumerate();
-    let mut hidden = given.filter(|(at, _)| !columns.listed.contains(at)).map(|(_, f)| &f.name);
-    let is_derived = |name: &str| ["_key", "_by", "_window"].iter().any(|p| name.starts_with(p));
-    match hidden.find(|name| name.starts_with('_') && !is_derived(name)) {
-        None => Ok(()),
-        Some(name) => Err(Error::invalid_arg(format!(
-            "the key of {} has the generated column {name}: filter it in a one-off query, or end \
-             its query with GROUP BY the columns to look up",
-            lookup.table
-        ))),
-    }
-}
-
-/// The times of the dialect `postgres` are stored as text, which a value need not spell alike.
+/// PostgreSQL's times are stored as text, which a value need not spell alike.
 fn check_key_is_comparable(columns: &ViewColumns, lookup: &Lookup) -> Result<()> {
-    let compared = lookup.conditions.iter().filter_map(|c| index_of(&columns.fields, &c.column));
+    let mut compared =
+        lookup.conditions.iter().filter_map(|c| index_of(&columns.fields, &c.column));
     let is_text = |at: &usize| {
         matches!(
             columns.types.get(*at),
             Some(SqlType::PgTimestamp | SqlType::PgTimestampTz | SqlType::PgInterval)
         )
     };
-    match compared.chain(0..lookup.key.len()).find(is_text).map(|at| &columns.fields[at].name) {
+    match compared.find(is_text).map(|at| &columns.fields[at].name) {
         Some(name) => {
             Err(needs_local_engine(format!("a pull query cannot compare the time {name}")))
         }
@@ -139,52 +122,26 @@ fn projection(
     lookup.columns.iter().map(|name| index_of(fields, name).ok_or_else(|| missing(name))).collect()
 }
 
-/// Equalities select a prefix of the key, and the next column may have bounds.
+/// The keys whose leading columns have the lookup's values.
 fn key_range(key: &[Field], lookup: &Lookup) -> Result<Range<Vec<u8>>> {
-    let columns = || key.iter().map(|field| field.name.as_str()).collect::<Vec<_>>().join(", ");
-    if lookup.key.len() > key.len() {
-        let (table, given) = (&lookup.table, lookup.key.len());
-        let why = format!("the key of {table} is ({}), but {given} values were given", columns());
-        return Err(Error::invalid_arg(why));
-    }
-
-    let given = key.iter().zip(&lookup.key).map(|(field, value)| encode(field, value));
-    let mut prefix = given.collect::<Result<Vec<_>>>()?.concat();
-    let followed_by = |bytes: &[u8], last: u8| [bytes, &[last]].concat();
-    let mut range = prefix.clone()..followed_by(&prefix, AFTER_PREFIX);
-
-    let mut unused = lookup.conditions.len();
+    let (mut prefix, mut unused) = (Vec::new(), lookup.conditions.len());
     // A string literal is not base64, so SQL cannot give a key of bytes here.
-    let rest = key.iter().enumerate().skip(lookup.key.len()).take_while(|c| c.1.ty != Type::Bytes);
-    for (at, field) in rest {
-        let mut equal = None;
-        let conditions = lookup.conditions.iter().filter(|c| index_of(key, &c.column) == Some(at));
-        for Condition { operator, value, .. } in conditions {
-            let value = encode(field, value).map_err(|e| needs_local_engine(e.message()))?;
-            let first = [&prefix[..], &value[..]].concat();
-            let after = followed_by(&first, AFTER_PREFIX);
-            let matching = match operator.as_str() {
-                "=" => equal.insert(first).clone()..after,
-                "<" => followed_by(&prefix, NOT_NULL)..first,
-                "<=" => followed_by(&prefix, NOT_NULL)..after,
-                ">" => after..range.end.clone(),
-                ">=" => first..range.end.clone(),
-                _ => continue,
-            };
-            range = range.start.max(matching.start)..range.end.min(matching.end);
-            unused -= 1;
-        }
-        let Some(longer) = equal else { break };
-        prefix = longer;
+    for (at, field) in key.iter().enumerate().take_while(|(_, field)| field.ty != Type::Bytes) {
+        let compares = |c: &&Condition| c.operator == "=" && index_of(key, &c.column) == Some(at);
+        let Some(Condition { value, .. }) = lookup.conditions.iter().find(compares) else { break };
+        prefix.extend(encode(field, value).map_err(|e| needs_local_engine(e.message()))?);
+        unused -= 1;
     }
 
-    if unused > 0 {
+    if unused > 0 || !lookup.key.is_empty() {
+        let names: Vec<_> = key.iter().map(|field| field.name.as_str()).collect();
         return Err(needs_local_engine(format!(
-            "a pull query can only compare the leading columns of the key ({})",
-            columns()
+            "a pull query takes only equalities on the leading columns of the key ({})",
+            names.join(", ")
         )));
     }
-    Ok(range)
+    let end = [&prefix[..], &[AFTER_PREFIX]].concat();
+    Ok(prefix..end)
 }
 
 fn encode(field: &Field, value: &Value) -> Result<Vec<u8>> {

@@ -114,12 +114,8 @@ impl<'a> Session<'a> {
         sql_catalog(self.definitions(), self.node.registry_for(self.caller).ok().as_deref())
     }
 
-    /// The catalog, with the undeclared topics that a statement reads. The caller's ACLs apply.
-    pub fn resolve(&self, statement: &Statement) -> Result<Scope> {
-        self.resolve_in(self.sql_catalog(), statement, &[])
-    }
-
-    /// The same in another catalog, for a statement whose query already runs with these sources.
+    /// Adds the undeclared topics that a statement reads to a catalog. The caller's ACLs apply.
+    /// `running` has the sources of the stored query that the statement repeats.
     pub fn resolve_in(
         &self,
         declared: sql::Catalog,

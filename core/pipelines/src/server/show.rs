@@ -1,11 +1,10 @@
-//! SHOW, DESCRIBE and EXPLAIN.
+//! SHOW QUERIES, SHOW SINKS and EXPLAIN.
 
 use super::session::Session;
-use crate::catalog::{Member, Object, Work, columns_of, from_stored};
+use crate::catalog::{Member, Object, Work, from_stored};
 use crate::protocol::Executed;
 use serde_json::{Value, json};
-use wellhead_base::{Error, Result};
-use wellhead_sql::syntax::Statement;
+use wellhead_base::Result;
 use wellhead_streams::plan::{Checked, Plan};
 use wellhead_streams::{Field, Type};
 
@@ -121,27 +120,6 @@ pub fn query_details(session: &Session<'_>) -> Vec<Value> {
         }
     }
     rows
-}
-
-pub fn relations(session: &Session<'_>, streams: bool) -> Executed {
-    let is_wanted = |o: &Object| o.relation.as_ref().is_some_and(|r| r.is_stream == streams);
-    let mut found: Vec<_> =
-        session.catalog.live().filter(|o| is_wanted(o) && session.is_visible(o)).collect();
-    found.sort_by_key(|object| &object.name);
-    let rows = found.iter().map(|o| [json!(o.name), json!(o.topic()), json!(o.owner.principal())]);
-    table(["name", "topic", "owner"].map(|name| (name, Type::String)), rows)
-}
-
-pub fn describe(session: &Session<'_>, name: &str) -> Result<Executed> {
-    if session.catalog.named(name).is_some_and(|o| o.pipeline.is_some() && session.may_manage(o)) {
-        return Err(Error::invalid_arg(format!("{name} is a pipeline: use EXPLAIN {name}")));
-    }
-    let scope = session.resolve(&Statement::Describe(name.to_owned()))?;
-    let is_topic = scope.relation(name).is_some_and(|relation| relation.schema.is_some());
-    let message = scope.provenance(name).filter(|_| is_topic).unwrap_or_default();
-    let columns = columns_of(&scope.catalog, name)?;
-    let rows = columns.into_iter().map(|(name, ty)| [json!(name), json!(ty)]);
-    Ok(Executed { message, ..table([("column", Type::String), ("type", Type::String)], rows) })
 }
 
 pub fn explain(session: &Session<'_>, object: &Object) -> Result<Executed> {

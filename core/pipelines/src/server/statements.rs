@@ -169,9 +169,6 @@ impl<'a> Execution<'a> {
             Statement::ExplainStored(name) => show::explain(session, self.managed(name)?),
             Statement::ShowSinks => Ok(show::sinks(session)),
             Statement::Show(Show::Queries) => Ok(show::queries(session, |_| true)),
-            Statement::Show(Show::Streams) => Ok(show::relations(session, true)),
-            Statement::Show(Show::Tables) => Ok(show::relations(session, false)),
-            Statement::Describe(name) => show::describe(session, name),
             _ => Err(needs_local_engine("the server runs only stored and pull queries")),
         }
     }

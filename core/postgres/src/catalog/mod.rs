@@ -61,7 +61,7 @@ pub trait Context {
 /// A query of the catalog, in the engine's own terms.
 #[derive(Debug, Default)]
 pub struct Translation {
-    /// One SELECT in the dialect `postgres`. It keeps the placeholders of the original.
+    /// One SELECT for a connection. It keeps the placeholders of the original.
     pub sql: String,
     /// Corrections to the first columns of the result.
     pub columns: Vec<ColumnHint>,

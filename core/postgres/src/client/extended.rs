@@ -118,7 +118,7 @@ impl Client<'_> {
             return Err(SqlError::new(PROTOCOL_VIOLATION, why));
         }
 
-        let (mut parameters, mut bytes) = (Parameters::new().for_connection(), name.len());
+        let (mut parameters, mut bytes) = (Parameters::new(), name.len());
         let formats = formats(&bind.parameter_format_codes, bind.parameters.len())?;
         let values = bind.parameters.iter().zip(&statement.parameters).zip(formats);
         for (((value, ty), is_binary), number) in values.zip(1..) {

@@ -94,7 +94,7 @@ impl Table {
         }
     }
 
-    /// Gives a file's columns with microseconds the types of the dialect `postgres`.
+    /// Gives a file's columns with microseconds PostgreSQL's types.
     pub(crate) fn with_microseconds(mut self) -> Table {
         for ((_, ty), field) in self.columns.iter_mut().zip(self.schema.fields()) {
             match field.data_type() {

@@ -1,8 +1,8 @@
-//! Runs INSERT, UPDATE, DELETE and CREATE TABLE ... AS in the dialect `postgres`.
+//! Runs INSERT, UPDATE, DELETE and CREATE TABLE ... AS.
 //!
-//! A statement computes and checks all of its rows before it writes one. In a table of this
-//! dialect, each row is then written on the condition that its key is as the statement read it, so
-//! no concurrent write is lost. If none of its rows is written, the statement starts over.
+//! A statement computes and checks all of its rows before it writes one. In a table with a
+//! primary key, each row is then written on the condition that its key is as the statement read it,
+//! so no concurrent write is lost. If none of its rows is written, the statement starts over.
 
 mod columns;
 mod rows;

@@ -23,7 +23,7 @@ pub struct Table {
     fields: Vec<usize>,
     /// 0 if it only appends.
     key_len: usize,
-    /// None unless the dialect `postgres` has declared it.
+    /// None for a topic without a declaration, or with a stored classic one.
     pub constraints: Option<Constraints>,
 }
 

@@ -19,8 +19,6 @@ pub struct Parameters {
     /// By name, or by position from "1".
     values: BTreeMap<String, Parameter>,
     positional: usize,
-    /// The literals are for a connection, whose dialect may be `postgres`.
-    is_for_connection: bool,
 }
 
 impl Parameters {
@@ -56,22 +54,18 @@ impl Parameters {
             Value::Object(all) => all.iter().map(|(name, v)| read(name.clone(), v)).collect(),
             _ => Err(Error::invalid_arg("the parameters must be a list or an object")),
         };
-        Ok(Parameters {
-            values: values?,
-            positional: json.as_array().map_or(0, Vec::len),
-            is_for_connection: false,
-        })
+        Ok(Parameters { values: values?, positional: json.as_array().map_or(0, Vec::len) })
     }
 
     /// The names and numbers of a script's placeholders, in order.
     pub fn names_in(script: &str) -> Result<Vec<String>> {
-        Ok(placeholders::find(script, false)?.into_iter().map(|found| found.name).collect())
+        Ok(placeholders::find(script)?.into_iter().map(|found| found.name).collect())
     }
 
     /// Passes the script with these values to any call that takes SQL, as in
     /// `parameters.apply(script, |sql| builder.sql(sql))`. An error has its position in `script`.
     pub fn apply<T>(&self, script: &str, run: impl FnOnce(&str) -> Result<T>) -> Result<T> {
-        Template::new(script, self.is_for_connection)?.apply(self, run)
+        Template::new(script)?.apply(self, run)
     }
 
     pub(crate) fn positional(&self) -> usize {
@@ -83,28 +77,17 @@ impl Parameters {
         self.values.get(name)?.key_value()
     }
 
-    /// The same values for a connection's script.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn for_connection(&self) -> Parameters {
-        Parameters { is_for_connection: true, ..self.clone() }
-    }
-
     /// Fails if a placeholder has no value, or a positional value has no placeholder.
     #[doc(hidden)]
     pub fn bind(&self, script: &str) -> Result<BoundScript> {
-        Template::new(script, self.is_for_connection)?.bind(self)
+        Template::new(script)?.bind(self)
     }
 
-    fn literal(
-        &self,
-        Placeholder { name, context, .. }: &Placeholder,
-        is_portable: bool,
-    ) -> Result<String> {
+    fn literal(&self, Placeholder { name, context, .. }: &Placeholder) -> Result<String> {
         let refused = |why| Err(Error::invalid_arg(format!("the parameter ${name} {why}")));
         let Some(value) = self.values.get(name) else { return refused("has no value") };
-        let literal = value.literal(is_portable);
-        Ok(match (context, value.elements(is_portable)) {
+        let literal = value.literal();
+        Ok(match (context, value.elements()) {
             (Context::Name, _) => return refused("is a value, and cannot be a name or a file"),
             (Context::InList, Some(elements)) => format!("({elements})"),
             (Context::Ordinal, _) if literal.parse::<i64>().is_ok() => {
@@ -121,13 +104,12 @@ impl Parameters {
 pub(crate) struct Template<'a> {
     script: &'a str,
     placeholders: Vec<Placeholder>,
-    is_for_connection: bool,
 }
 
 impl<'a> Template<'a> {
-    pub fn new(script: &'a str, is_for_connection: bool) -> Result<Template<'a>> {
-        let placeholders = placeholders::find(script, is_for_connection)?;
-        Ok(Template { script, placeholders, is_for_connection })
+    pub fn new(script: &'a str) -> Result<Template<'a>> {
+        let placeholders = placeholders::find(script)?;
+        Ok(Template { script, placeholders })
     }
 
     pub fn apply<T>(&self, values: &Parameters, run: impl FnOnce(&str) -> Result<T>) -> Result<T> {
@@ -140,7 +122,7 @@ impl<'a> Template<'a> {
         let mut bound = BoundScript { original: script.to_owned(), ..BoundScript::default() };
         let (mut copied, mut used) = (0, BTreeSet::new());
         for found in &self.placeholders {
-            let literal = values.literal(found, self.is_for_connection);
+            let literal = values.literal(found);
             bound.text.push_str(&script[copied..found.bytes.start]);
             let start = bound.text.len();
             bound.text.push_str(&literal.map_err(|e| found.position.annotate(&e))?);

@@ -39,8 +39,8 @@ enum List {
     Arguments,
 }
 
-/// With `has_operator`, a `?` may be an operator of JSON.
-pub fn find(script: &str, has_operator: bool) -> Result<Vec<Placeholder>> {
+/// Skips each `?` that is an operator of JSON.
+pub fn find(script: &str) -> Result<Vec<Placeholder>> {
     if !script.contains(['?', '$']) {
         return Ok(Vec::new());
     }
@@ -53,7 +53,7 @@ pub fn find(script: &str, has_operator: bool) -> Result<Vec<Placeholder>> {
     for (i, current) in tokens.iter().enumerate() {
         let previous = token(i.wrapping_sub(1));
         if let Token::Placeholder(text) = &current.token
-            && !(has_operator && text == "?" && is_operator(previous, token(i + 1)))
+            && !(text == "?" && is_operator(previous, token(i + 1)))
         {
             let at = current.span.start;
             while (position.line, position.column) < (at.line, at.column)

@@ -90,24 +90,21 @@ impl Parameter {
         }
     }
 
-    /// With `is_portable`, it has the same type and value in both dialects.
-    pub(crate) fn literal(&self, is_portable: bool) -> String {
+    pub(crate) fn literal(&self) -> String {
         let quoted = |text: &String| Scalar::String(text.clone());
         match &self.0 {
-            Kind::Scalar(Scalar::Float(x)) if is_portable => format!("CAST('{x:e}' AS float)"),
-            Kind::Scalar(time @ Scalar::Timestamp(_)) if is_portable => {
+            Kind::Scalar(Scalar::Float(x)) => format!("CAST('{x:e}' AS float)"),
+            Kind::Scalar(time @ Scalar::Timestamp(_)) => {
                 time.to_string().replacen("TIMESTAMP", "TIMESTAMPTZ", 1)
             }
-            Kind::Typed("TIMESTAMP", text) if is_portable && has_zone(text) => {
+            Kind::Typed("TIMESTAMP", text) if has_zone(text) => {
                 format!("TIMESTAMPTZ {}", quoted(text))
             }
-            // Without an exponent, it could be read as a decimal.
-            Kind::Scalar(Scalar::Float(x)) if x.is_finite() => format!("{x:e}"),
             Kind::Scalar(scalar) => scalar.to_string(),
             Kind::Typed("JSON", text) => format!("CAST({} AS json)", quoted(text)),
             Kind::Typed(keyword, text) => format!("{keyword} {}", quoted(text)),
             Kind::Cast(value, type_name) => format!("CAST({value} AS {type_name})"),
-            Kind::List(_) => format!("ARRAY[{}]", self.elements(is_portable).unwrap_or_default()),
+            Kind::List(_) => format!("ARRAY[{}]", self.elements().unwrap_or_default()),
         }
     }
 
@@ -121,15 +118,9 @@ impl Parameter {
     }
 
     /// The literals of a list, separated by commas.
-    pub(super) fn elements(&self, is_portable: bool) -> Option<String> {
+    pub(super) fn elements(&self) -> Option<String> {
         let Kind::List(elements) = &self.0 else { return None };
-        Some(
-            elements
-                .iter()
-                .map(|element| element.literal(is_portable))
-                .collect::<Vec<_>>()
-                .join(", "),
-        )
+        Some(elements.iter().map(Parameter::literal).collect::<Vec<_>>().join(", "))
     }
 }
 

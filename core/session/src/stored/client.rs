@@ -24,9 +24,6 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 const RETRY_BACKOFF_MAX: Duration = Duration::from_millis(250);
 /// A longer timeout could overflow the clock.
 const TIMEOUT_MAX: Duration = Duration::from_secs(1_000_000);
-/// A fresh lookup waits for queries that are starting or behind: for a sixth of its timeout within
-/// these bounds, and never for more than half of it.
-const LOOKUP_WAIT: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(30));
 /// How long a read waits for the status of its queries, which travels in heartbeats.
 const STATUS_WAIT: Duration = Duration::from_secs(2);
 /// Longer than a node waits for a query to catch up.
@@ -43,9 +40,6 @@ type LocalNode = Box<dyn Fn(&[u8]) -> Option<Result<Vec<u8>>> + Send + Sync>;
 pub struct Client {
     pub(super) admin: Admin,
     registry_properties: Vec<(String, String)>,
-    /// The tables that were looked up since this client's last other call. The first lookup of any
-    /// other table is fresh, so a client reads its own writes.
-    synced_tables: Mutex<BTreeSet<String>>,
     /// The index of the last submitted statement, and the dependents that its script has changed.
     updated: Mutex<(usize, Vec<String>)>,
     local_node: OnceLock<LocalNode>,
@@ -64,7 +58,7 @@ impl Deadline {
 }
 
 impl Client {
-    /// Takes client properties, and those of a schema registry for INSERT ... VALUES.
+    /// Takes client properties, and those of a schema registry.
     pub fn new(properties: &[(String, String)]) -> Result<Client> {
         let admin =
             Admin::new(properties.iter().filter(|p| !registry::is_property(&p.0)).cloned())?;
@@ -77,7 +71,6 @@ impl Client {
         Client {
             admin,
             registry_properties,
-            synced_tables: Mutex::default(),
             updated: Mutex::default(),
             local_node: OnceLock::new(),
         }
@@ -89,8 +82,7 @@ impl Client {
         let _ = self.local_node.set(node);
     }
 
-    /// Shares an admin client's connections and credentials. Keep the result: a new client's first
-    /// pull query on each table takes longer.
+    /// Shares an admin client's connections and credentials.
     pub fn from_admin(admin: Admin) -> Client {
         Client::with_registry(admin, Vec::new())
     }
@@ -113,7 +105,7 @@ impl Client {
     ) -> Result<Vec<String>> {
         let (topic, request_id) = (topic.to_owned(), protocol::random_id()?);
         let request = ClientRequest::Rebuild(Rebuild { topic, request_id, is_dry_run });
-        self.writing(|| self.call(request, Deadline::after(timeout)))
+        self.call(request, Deadline::after(timeout))
     }
 
     /// Makes the queries that read a deleted topic rebuild their results once it is restored.
@@ -126,11 +118,11 @@ impl Client {
     ) -> Result<Vec<String>> {
         let (topic, request_id) = (topic.to_owned(), protocol::random_id()?);
         let request = ClientRequest::PrepareRestore(Rebuild { topic, request_id, is_dry_run });
-        self.writing(|| self.call(request, Deadline::after(timeout)))
+        self.call(request, Deadline::after(timeout))
     }
 
-    /// Reports what a script would create, keep, migrate or rebuild, like EXPLAIN SCRIPT. It must end
-    /// with the clause of its dialect.
+    /// Reports what a script would create, keep, migrate or rebuild, like EXPLAIN SCRIPT. It must
+    /// end with the clause of its dialect.
     pub fn dry_run(&self, script: &str, timeout: Duration) -> Result<StatementResult> {
         let statements = parse_script(script)?;
         let files = statements.iter().map(|s| read_files(&s.statement)).collect::<Result<_>>()?;
@@ -150,24 +142,12 @@ impl Client {
         let result = match statement {
             Statement::ExplainScript(explained) => return self.dry_run(explained, timeout),
             _ => script::request(script, at, &|i| read_files(&script[i].statement))
-                .and_then(|request| self.writing(|| self.submit(request, at, deadline))),
+                .and_then(|request| self.submit(request, at, deadline)),
         };
         if !statement.is_read() {
             note_change();
         }
         result.map_err(|e| position.annotate(&e))
-    }
-
-    /// A pull query for the committed rows whose key begins with these values, sorted by key.
-    /// Timestamps are milliseconds or text, bytes are base64, and decimals are numbers or text.
-    pub fn get(
-        &self,
-        table: &str,
-        key: &[serde_json::Value],
-        timeout: Duration,
-    ) -> Result<StatementResult> {
-        let lookup = Lookup { table: table.to_owned(), key: key.to_vec(), ..Lookup::default() };
-        self.lookup(lookup, Deadline::after(timeout))
     }
 
     /// The stored streams and tables that the caller may describe, for local queries. `registry`
@@ -189,23 +169,16 @@ impl Client {
     }
 
     /// Waits until the caller's queries have committed the results of their current input. It skips
-    /// sinks, logs a warning for a paused or parked query, and returns the error of one that has
+    /// sinks, returns a warning for each paused or parked query, and the error of one that has
     /// failed. Final windows wait for their partitions to become idle, which takes 5 seconds.
-    pub fn catch_up(&self, timeout: Duration) -> Result<()> {
-        log_warnings(&self.catch_up_with_warnings(timeout)?);
-        Ok(())
-    }
-
-    /// Like [`Client::catch_up`], but returns the warnings.
-    #[doc(hidden)]
-    pub fn catch_up_with_warnings(&self, timeout: Duration) -> Result<Vec<String>> {
+    pub fn catch_up(&self, timeout: Duration) -> Result<Vec<String>> {
         let deadline = Deadline::after(timeout);
         self.catch_up_queries(None, deadline)?;
         Ok(self.fetch_warnings(None, deadline)?.lines)
     }
 
     /// Waits until a projection has committed the results of an event store's version. Later reads
-    /// of this client, and of this process's connections, include them.
+    /// of this process's connections include them.
     ///
     /// `name` is a stored stream, table, view or query, which may read the store through others.
     /// Each query on the way commits its current input. Windows that are not final stay open.
@@ -216,7 +189,7 @@ impl Client {
         let last_event = version.partition().zip(version.offset());
         let projection =
             Projection { name: name.into(), topic_id: version.topic_id().0, last_event };
-        let outcome = self.writing(|| self.await_projection(&projection, Deadline::after(timeout)));
+        let outcome = self.await_projection(&projection, Deadline::after(timeout));
         note_change();
         outcome.map_err(|e| e.reworded(format!("cannot wait for {name}: {}", e.message())))
     }
@@ -335,45 +308,12 @@ impl Client {
     }
 
     fn catch_up_queries(&self, topics: Option<BTreeSet<String>>, deadline: Deadline) -> Result<()> {
-        self.writing(|| {
-            let queries: Vec<ObjectId> = self.call(ClientRequest::Upstream(topics), deadline)?;
-            let mut outcome = Ok(());
-            for id in queries {
-                outcome = outcome.and(self.call(ClientRequest::CatchUp(id), deadline));
-            }
-            outcome
-        })
-    }
-
-    /// Runs a call whose effects later lookups must see.
-    fn writing<T>(&self, call: impl FnOnce() -> T) -> T {
-        let result = call();
-        self.synced_tables.lock().clear();
-        result
-    }
-
-    fn lookup(&self, mut lookup: Lookup, deadline: Deadline) -> Result<StatementResult> {
-        let (timeout, (least, most)) = (deadline.remaining(), LOOKUP_WAIT);
-        let patience = Deadline::after((timeout / 6).clamp(least, most).min(timeout / 2));
-        let mut backoff = RETRY_BACKOFF;
-        loop {
-            // A fresh lookup holds the lock. Otherwise it could mark the table as synced after
-            // another thread's write, which it has not seen.
-            let unsynced = Some(self.synced_tables.lock()).filter(|t| !t.contains(&lookup.table));
-            lookup.fresh = unsynced.is_some();
-            lookup.wait_ms = patience.remaining().as_millis() as u64;
-            let found: FoundRows = self.call(ClientRequest::Lookup(lookup.clone()), deadline)?;
-            if !lookup.fresh || !found.is_transient || patience.remaining() <= backoff {
-                if let Some(mut tables) = unsynced {
-                    tables.insert(lookup.table);
-                }
-                return StatementResult::from_lookup(found);
-            }
-
-            drop(unsynced);
-            std::thread::sleep(backoff);
-            (backoff, lookup.has_waited) = ((backoff * 2).min(RETRY_BACKOFF_MAX), true);
+        let queries: Vec<ObjectId> = self.call(ClientRequest::Upstream(topics), deadline)?;
+        let mut outcome = Ok(());
+        for id in queries {
+            outcome = outcome.and(self.call(ClientRequest::CatchUp(id), deadline));
         }
+        outcome
     }
 
     fn submit(
@@ -474,10 +414,4 @@ fn unless_stopped(ReadWarnings { lines, is_transient }: ReadWarnings) -> Result<
 
 fn stale(why: &str) -> Error {
     Error::new(Code::STATE, format!("the result would be out of date: {why}"))
-}
-
-fn log_warnings(warnings: &[String]) {
-    for warning in warnings {
-        tracing::warn!("{warning}");
-    }
 }

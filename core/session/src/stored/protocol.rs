@@ -212,24 +212,19 @@ pub struct Lookup {
     pub table: String,
     /// Empty for all.
     pub columns: Vec<String>,
-    /// The values of the leading key columns.
+    /// Always empty. A node of release 0.5 requires the field.
     pub key: Vec<serde_json::Value>,
     pub conditions: Vec<Condition>,
     pub limit: Option<usize>,
     /// Whether the result must reflect everything that was committed before the request.
     pub fresh: bool,
-    /// How much longer the client waits for queries that have just started.
-    #[serde(default)]
-    pub wait_ms: u64,
-    /// Whether an earlier attempt has found such a query.
-    #[serde(default)]
-    pub has_waited: bool,
 }
 
-/// `column operator value`, where the operator is one of `=`, `<`, `<=`, `>` and `>=`.
+/// `column = value`.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Condition {
     pub column: String,
+    /// Always `=`. A node of release 0.5 requires the field.
     pub operator: String,
     pub value: serde_json::Value,
 }
@@ -245,9 +240,6 @@ pub struct FoundRows {
     /// Whole rows in the changelogs' encoding, as base64. JSON would lose NaN and long decimals.
     pub rows: Vec<String>,
     pub warning: String,
-    /// See [`ReadWarnings::is_transient`].
-    #[serde(default)]
-    pub is_transient: bool,
 }
 
 /// What the reader of a topic must know, such as that its query is paused.
@@ -285,8 +277,8 @@ pub struct Status {
     pub is_behind: bool,
     pub restarts: u32,
     pub dropped: u64,
-    /// Since its last rebuild, it has dropped something that is no dead letter. Only a query in
-    /// PostgreSQL's dialect reports it.
+    /// Since its last rebuild, it has dropped something that is no dead letter. A stored classic
+    /// query does not report it.
     pub has_losses: bool,
     /// Rows of a stream have come before the table rows that they look up.
     pub has_missed_lookups: bool,
