@@ -10,7 +10,7 @@ use wellhead_datafusion::Engine;
 use wellhead_sql::parse::{Grammar, parse_script};
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams::plan::Plan;
-use wellhead_streams::sql::{Catalog, OneOffQuery, encode_rows};
+use wellhead_streams::sql::{Catalog, OneOffQuery};
 use wellhead_streams::{Chunk, Format};
 use wellhead_streams_sql::one_off_query;
 
@@ -65,27 +65,12 @@ impl Session {
     /// Runs the statements and returns the query results as JSON lines.
     pub fn run(&mut self, text: &str) -> Result<Vec<String>, String> {
         let mut lines = Vec::new();
-        let script = parse_script(text, Grammar::Prompt).map_err(|e| e.message().to_owned())?;
+        let script = parse_script(text, Grammar::Cluster).map_err(|e| e.message().to_owned())?;
         for Parsed { statement, position: at, .. } in script {
             match statement {
                 Statement::OneOff { query, describes } => {
                     let q = one_off_query(&query, describes).unwrap();
                     lines.extend(self.ask(&q).map_err(|e| at.annotate(&e).message().to_owned())?);
-                }
-                Statement::Values { into, columns, rows } => {
-                    let (entry, _, schema) = self.catalog.find(&into).expect("it is declared");
-                    let topic = entry.sink.as_ref().expect("a topic").topic.clone();
-                    for r in encode_rows(entry, schema, columns.as_deref(), &rows).expect("rows") {
-                        let (key, value) = (r.key.as_deref(), r.value.as_deref());
-                        let record = ProducerRecord {
-                            key,
-                            value,
-                            timestamp_ms: r.timestamp.unwrap_or(0),
-                            ..ProducerRecord::to(&topic)
-                        };
-                        self.producer.send(&record).expect("it is sent");
-                    }
-                    assert_eq!(self.producer.flush(WAIT), 0);
                 }
                 s => {
                     self.catalog.execute(&mut Plan::default(), &s).expect("a declaration");
@@ -98,6 +83,30 @@ impl Session {
             }
         }
         Ok(lines)
+    }
+    /// Writes rows as INSERT would. Each is a line of CSV, whose times are milliseconds.
+    pub fn insert(&self, into: &str, rows: &[&str]) {
+        self.write(into, rows, false);
+    }
+    /// Writes a tombstone for the key of each row.
+    pub fn delete(&self, from: &str, rows: &[&str]) {
+        self.write(from, rows, true);
+    }
+    fn write(&self, name: &str, rows: &[&str], deletes: bool) {
+        let (entry, _, schema) = self.catalog.find(name).expect("it is declared");
+        let topic = &entry.sink.as_ref().expect("a topic").topic;
+        let lines: Vec<_> = rows.iter().map(|row| Some(row.as_bytes())).collect();
+        let csv = Format::Csv { delimiter: ',' };
+        let decoded = csv.decoder(schema.fields()).expect("a decoder").decode(&lines);
+        assert!(decoded.bad.is_empty(), "{rows:?} do not fit {name}");
+
+        for r in self.catalog.encode_columns(name, &decoded.columns, deletes).expect("rows") {
+            let (key, value) = (r.key.as_deref(), r.value.as_deref());
+            let timestamp_ms = r.timestamp.unwrap_or(0);
+            let record = ProducerRecord { key, value, timestamp_ms, ..ProducerRecord::to(topic) };
+            self.producer.send(&record).expect("it is sent");
+        }
+        assert_eq!(self.producer.flush(WAIT), 0);
     }
     pub fn topic(&self, name: &str, partitions: i32) {
         let new =
@@ -119,6 +128,10 @@ impl Session {
                 from = end;
             }
         }
+        // A connection fails the query for a value that cannot be computed.
+        if let Some(failure) = answer.warnings().failures().iter().next() {
+            return Err(wellhead_base::Error::invalid_arg(failure.as_error()));
+        }
         for u in answer.warnings().all() {
             lines.push(format!(
                 "{} of {} at {}-{}: {}",
@@ -135,7 +148,7 @@ impl Session {
 
 /// The one-off query that ends a script.
 pub fn one_off(text: &str) -> wellhead_base::Result<OneOffQuery> {
-    match parse_script(text, Grammar::Prompt)?.pop().map(|last| last.statement) {
+    match parse_script(text, Grammar::Cluster)?.pop().map(|last| last.statement) {
         Some(Statement::OneOff { query, describes }) => one_off_query(&query, describes),
         _ => panic!("{text} has no one-off query"),
     }

@@ -7,11 +7,10 @@ fn names_and_modifiers_follow_sql() {
     let mut s = Session::open();
     s.is(
         "CREATE STREAM s (g int, who string, v int, at timestamp)
-             WITH (partitions = 1, timestamp = 'at');
-         INSERT INTO s VALUES (0, null, 1, 2), (0, 'ann', 5, 5), (0, 'cy', null, 3),
-             (0, 'bob', 9, 4), (0, null, 2, 6);",
+             WITH (partitions = 1, timestamp = 'at')",
         &[],
     );
+    s.insert("s", &["0,,1,2", "0,ann,5,5", "0,cy,,3", "0,bob,9,4", "0,,2,6"]);
 
     let mut wrong = Vec::new();
     for (call, expected) in [

@@ -120,7 +120,8 @@ fn an_entry_serves_any_of_its_columns_and_follows_appends_and_deletions() {
     f.session.is("SELECT count(*) AS c FROM t WHERE _offset % 2 = 0", &[r#"{"c":17050}"#]);
     assert_eq!(f.fetched_bytes(), fetched);
 
-    f.session.is("CREATE STREAM names (s string); INSERT INTO names VALUES ('s1')", &[]);
+    f.session.is("CREATE STREAM names (s string)", &[]);
+    f.session.insert("names", &["s1"]);
     let join = "SELECT count(names.s) AS c, max(n) AS n FROM t LEFT JOIN names ON t.s = names.s";
     f.session.is(join, &[r#"{"c":11367,"n":34099}"#]);
     let plan = f.session.engine.explain(&parse(join), &f.session.catalog).unwrap();

@@ -7,9 +7,9 @@ use wellhead_streams::sql;
 
 const STREAMS: &str = "
     CREATE STREAM s (k string, n int, at timestamp) WITH (timestamp = 'at');
-    CREATE STREAM `shop.orders` (n int);
-    CREATE STREAM c (k string, o int METADATA FROM 'offset', n int, t AS to_timestamp(n * 1000),
-        WATERMARK FOR t AS t);
+    CREATE STREAM \"shop.orders\" (n int);
+    CREATE STREAM c (k string, o int METADATA FROM 'offset', n int,
+        t AS to_timestamp_millis(n * 1000), WATERMARK FOR t AS t);
     CREATE VIEW v AS SELECT k, n * 10 AS n, -- a comment
         at FROM s WHERE k <> 'it''s' EMIT CHANGES;
     CREATE STREAM u (k string, n int, at timestamp) WITH (timestamp = 'at');";
@@ -30,9 +30,9 @@ fn a_clause_is_honoured_or_refused_by_name() {
     let mut one_off = Session::open();
     one_off.is(STREAMS, &[]);
     for (topic, k, n, at) in ROWS {
-        one_off.is(&format!("INSERT INTO {topic} VALUES ('{k}', {n}, {at})"), &[]);
+        one_off.insert(topic, &[&format!("{k},{n},{at}")]);
     }
-    one_off.is("INSERT INTO c VALUES ('a', 5)", &[]);
+    one_off.insert("c", &["a,5"]);
     let mut wrong = Vec::new();
     for line in CASES.replace("\n  ", " ").lines().filter(|l| !l.is_empty() && !l.starts_with('#'))
     {

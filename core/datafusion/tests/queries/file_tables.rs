@@ -32,7 +32,8 @@ fn files_are_read_by_their_names() {
         &[r#"{"name":"Ann","total":1.5}"#, r#"{"name":"Bob","total":7.0}"#],
     );
     // Beside a topic, and a file that is not there.
-    s.is("CREATE STREAM t (id string) WITH (partitions = 1); INSERT INTO t VALUES ('bob')", &[]);
+    s.is("CREATE STREAM t (id string) WITH (partitions = 1)", &[]);
+    s.insert("t", &["bob"]);
     s.is(
         &format!("SELECT name FROM t JOIN '{}' p ON t.id = p.id", at("people.json")),
         &[r#"{"name":"Bob"}"#],
@@ -47,7 +48,7 @@ fn results_are_written_to_files() {
     let dir = tempfile::tempdir().unwrap();
     let at = |name: &str| dir.path().join(name).display().to_string();
     s.is("CREATE STREAM t (name string, n int, price decimal(10,2)) WITH (partitions = 1)", &[]);
-    s.is("INSERT INTO t VALUES ('ann', 1, 1.50), ('b,ob', 2, 20.25), ('cyd', null, null)", &[]);
+    s.insert("t", &["ann,1,1.50", r#""b,ob",2,20.25"#, "cyd,,"]);
     let rows = [
         r#"{"name":"ann","n":1,"price":1.50}"#,
         r#"{"name":"b,ob","n":2,"price":20.25}"#,

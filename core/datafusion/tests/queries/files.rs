@@ -1,7 +1,12 @@
 //! Querying files, and exporting results.
 
 use crate::common::one_off;
+use datafusion::arrow::array::{
+    ArrayRef, Date32Array, RecordBatch, Time64MicrosecondArray, UInt64Array,
+};
+use datafusion::parquet::arrow::ArrowWriter;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 use wellhead_broker::Broker;
 use wellhead_datafusion::Engine;
@@ -244,21 +249,23 @@ fn parquet_files_with_other_columns_are_one_table() {
 #[test]
 fn parquet_types_that_streams_lack() {
     let desk = Desk::new(&[]);
-    let of = |select: &str, name: &str| {
-        desk.rows(&format!("COPY (SELECT {select}) TO '@/{name}.parquet'"));
+    let write = |name: &str, columns: &[(&str, ArrayRef)]| {
+        let batch = RecordBatch::try_from_iter(columns.iter().cloned()).expect("a batch");
+        let file = std::fs::File::create(desk.dir.path().join(name)).expect("a file");
+        let mut writer = ArrowWriter::try_new(file, batch.schema(), None).expect("a writer");
+        writer.write(&batch).and_then(|()| writer.close()).expect("it is written");
     };
-    of("arrow_cast(9223372036854775813, 'UInt64') AS u", "beyond");
+    write("beyond.parquet", &[("u", Arc::new(UInt64Array::from(vec![(1 << 63) + 5])))]);
     assert_eq!(
         desk.rows("SELECT u, u + 1 AS v FROM '@/beyond.parquet'"),
         [r#"{"u":9223372036854775813,"v":9223372036854775814}"#]
     );
-    of("arrow_cast(5, 'UInt64') AS u", "small");
+    write("small.parquet", &[("u", Arc::new(UInt64Array::from(vec![5])))]);
     assert_eq!(desk.rows("SELECT u FROM '@/small.parquet'"), [r#"{"u":5}"#]);
-    of(
-        "arrow_cast('2024-01-02', 'Date32') AS d, arrow_cast('10:30:00', 'Time64(Microsecond)') AS \
-         t",
-        "days",
-    );
+    // 2024-01-02 and 10:30.
+    let (day, time) =
+        (Date32Array::from(vec![19_724]), Time64MicrosecondArray::from(vec![37_800_000_000]));
+    write("days.parquet", &[("d", Arc::new(day)), ("t", Arc::new(time))]);
     assert_eq!(
         desk.rows(
             "SELECT d, CAST(d AS string) AS s, d + 1 AS next, d - 1 AS last, d - d AS n FROM \

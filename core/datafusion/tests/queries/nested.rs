@@ -63,7 +63,7 @@ fn members_of_json_and_of_structs_give_the_same_answers() {
             ("lag(o.r) OVER (ORDER BY id) x FROM @ ORDER BY x", "9 10 20 null"),
             ("id x FROM @ WHERE o.r >= (SELECT max(o.r) FROM @)", "2"),
             ("max(r) x FROM (SELECT o.r r FROM @ UNION ALL SELECT o.r FROM @)", "20"),
-            ("o.l[0].n x FROM @ ORDER BY id", "1 null 2 null"),
+            ("o.l[1].n x FROM @ ORDER BY id", "1 null 2 null"),
             ("o.m['a'] x FROM @ ORDER BY id", "1 null 2 null"),
             ("o x FROM @ WHERE o.m.a = 1", r#"{"p":9,"r":10,"l":[{"n":1}],"m":{"a":1}}"#),
         ] {
@@ -101,7 +101,7 @@ fn a_debezium_table_has_the_current_rows() {
 #[test]
 fn a_misspelt_column_and_seconds_give_warnings() {
     let mut s = Session::open();
-    s.is("CREATE STREAM t (usrId int, at timestamp) WITH (partitions = 1)", &[]);
+    s.is("CREATE STREAM t (usrId int, at timestamp) WITH (timestamp = 'at')", &[]);
     send(&s, [("", r#"{"userId":1,"at":1700000000}"#)].into_iter());
     let q = one_off("SELECT * FROM t").unwrap();
     let mut answer = s.engine.execute(&q, &s.catalog).unwrap();

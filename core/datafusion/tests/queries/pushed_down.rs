@@ -36,8 +36,8 @@ fn records_that_are_ruled_out_are_not_parsed() {
         ("k > 'b' AND n = 4", 1),
         ("upper(k) LIKE 'C%'", 1),
         ("_timestamp < TIMESTAMP '1970-01-01 00:00:02'", 1),
-        ("_timestamp BETWEEN 3000 AND 4000", 2),
-        ("_timestamp >= 3000 AND _timestamp < 4000", 1),
+        ("_timestamp BETWEEN to_timestamp(3) AND to_timestamp(4)", 2),
+        ("_timestamp >= to_timestamp(3) AND _timestamp < to_timestamp(4)", 1),
         ("_offset > 1", 2),
         ("_offset IN (0, 3)", 2),
         ("_partition = 7", 0),
@@ -71,7 +71,7 @@ fn pushdown_preserves_table_semantics() {
         ("n = 1", &[]),
         ("_offset < 2", &[]),
         ("_offset = 2", &[r#"{"k":"a","n":3}"#]),
-        ("_timestamp <= 3000", &[r#"{"k":"a","n":3}"#]),
+        ("_timestamp <= to_timestamp(3)", &[r#"{"k":"a","n":3}"#]),
     ] {
         s.is(&format!("SELECT * FROM t WHERE {condition}"), want);
     }

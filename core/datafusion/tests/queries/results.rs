@@ -3,27 +3,31 @@
 use crate::common::{Session, WAIT};
 use wellhead_client::ProducerRecord;
 
-const SHOP: &str = "CREATE STREAM orders (customer string, amount int, at timestamp) \
-    WITH (partitions = 3, timestamp = 'at');
-    INSERT INTO orders VALUES ('ann', 10, 1000), ('bob', 7, 2000), ('ann', 5, 12000), \
-        ('cyd', null, 13000);
-    CREATE TABLE people (id string KEY, name string) WITH (partitions = 2);
-    INSERT INTO people VALUES ('ann', 'Annie'), ('bob', 'Bob'), ('ann', 'Ann'), \
-        ('dan', 'Dan');
-    INSERT INTO people (id) VALUES ('dan');";
+fn shop() -> Session {
+    let mut s = Session::open();
+    s.is(
+        "CREATE STREAM orders (customer string, amount int, at timestamp)
+             WITH (partitions = 3, timestamp = 'at');
+         CREATE TABLE people (id string KEY, name string) WITH (partitions = 2)",
+        &[],
+    );
+    s.insert("orders", &["ann,10,1000", "bob,7,2000", "ann,5,12000", "cyd,,13000"]);
+    s.insert("people", &["ann,Annie", "bob,Bob", "ann,Ann", "dan,Dan"]);
+    s.delete("people", &["dan,Dan"]);
+    s
+}
 
 #[test]
 fn standard_sql_is_supported() {
-    let mut s = Session::open();
-    s.is(SHOP, &[]);
+    let mut s = shop();
     for (question, want) in [
         ("SELECT count(*) FROM orders WHERE amount > 100", &[r#"{"count":0}"#][..]),
         (
             "SELECT customer, sum(amount) FROM orders GROUP BY customer",
             &[
-                r#"{"customer":"ann","sum_amount":15}"#,
-                r#"{"customer":"bob","sum_amount":7}"#,
-                r#"{"customer":"cyd","sum_amount":null}"#,
+                r#"{"customer":"ann","sum":15}"#,
+                r#"{"customer":"bob","sum":7}"#,
+                r#"{"customer":"cyd","sum":null}"#,
             ],
         ),
         (
@@ -76,11 +80,11 @@ fn bounded_queries_have_no_late_rows() {
     let mut s = Session::open();
     s.is(
         "CREATE STREAM weather (station string, at timestamp, t int) \
-            WITH (partitions = 1, timestamp = 'at');
-         INSERT INTO weather VALUES ('EWR', 1000, 1), ('EWR', 11000, 2), ('EWR', 21000, 3), \
-             ('JFK', 1000, 4), ('JFK', 11000, 5), ('JFK', 14000, 6);",
+            WITH (partitions = 1, timestamp = 'at')",
         &[],
     );
+    s.insert("weather", &["EWR,1000,1", "EWR,11000,2", "EWR,21000,3"]);
+    s.insert("weather", &["JFK,1000,4", "JFK,11000,5", "JFK,14000,6"]);
 
     s.is(
         "SELECT window_start, count(*) AS n FROM weather GROUP BY TUMBLE(at, '10s')",
@@ -134,11 +138,8 @@ fn bounded_queries_have_no_late_rows() {
 #[test]
 fn record_metadata_columns() {
     let mut s = Session::open();
-    s.is(
-        "CREATE STREAM t (n int) WITH (partitions = 2); INSERT INTO t VALUES (1), (2), (3), (4), \
-         (5), (6)",
-        &[],
-    );
+    s.is("CREATE STREAM t (n int) WITH (partitions = 2)", &[]);
+    s.insert("t", &["1", "2", "3", "4", "5", "6"]);
     s.is(
         "SELECT count(*) AS n FROM t WHERE _partition IN (0, 1) AND _offset >= 0 AND _topic = 't'",
         &[r#"{"n":6}"#],
@@ -160,11 +161,11 @@ fn streams_are_joined_within_a_time() {
     let mut s = Session::open();
     s.is(
         "CREATE STREAM a (k string, at timestamp) WITH (timestamp = 'at'); \
-            CREATE STREAM b (k string, at timestamp) WITH (timestamp = 'at');
-         INSERT INTO a VALUES ('x', 1000), ('x', 50000); \
-             INSERT INTO b VALUES ('x', 3000), ('x', 9000)",
+            CREATE STREAM b (k string, at timestamp) WITH (timestamp = 'at')",
         &[],
     );
+    s.insert("a", &["x,1000", "x,50000"]);
+    s.insert("b", &["x,3000", "x,9000"]);
     s.is(
         "SELECT a.at, b.at FROM a JOIN b WITHIN '5s' ON a.k = b.k",
         &[r#"{"at":1000,"b_at":3000}"#],
@@ -200,8 +201,7 @@ fn unreadable_records_are_reported() {
 
 #[test]
 fn errors_have_positions_and_suggestions() {
-    let mut s = Session::open();
-    s.is(SHOP, &[]);
+    let mut s = shop();
     for (question, part) in [
         ("SELECT amount FROM ordes", "did you mean orders? (line 1, column 20)"),
         ("SELECT amout FROM orders", "did you mean \"amount\"? (line 1, column 8)"),
@@ -226,7 +226,8 @@ fn errors_have_positions_and_suggestions() {
 #[test]
 fn long_queries_are_supported() {
     let mut s = Session::open();
-    s.is("CREATE STREAM t (n int); INSERT INTO t VALUES (1), (500)", &[]);
+    s.is("CREATE STREAM t (n int)", &[]);
+    s.insert("t", &["1", "500"]);
     let chain: Vec<String> = (0..900).map(|i| format!("n = {i}")).collect();
     s.is(&format!("SELECT count(*) AS n FROM t WHERE {}", chain.join(" OR ")), &[r#"{"n":2}"#]);
     let list: Vec<String> = (0..1500).map(|i| i.to_string()).collect();
@@ -240,13 +241,8 @@ fn long_queries_are_supported() {
 fn a_sum_never_wraps_around() {
     let mut s = Session::open();
     let max = i64::MAX;
-    s.is(
-        &format!(
-            "CREATE STREAM t (g string, n int) WITH (partitions = 1); INSERT INTO t VALUES ('a', \
-             {max}), ('a', {max}), ('b', 1), ('b', 2)"
-        ),
-        &[],
-    );
+    s.is("CREATE STREAM t (g string, n bigint) WITH (partitions = 1)", &[]);
+    s.insert("t", &[&format!("a,{max}"), &format!("a,{max}"), "b,1", "b,2"]);
     // As in a continuous query, overflow gives null.
     s.is(
         "SELECT g, sum(n) AS n FROM t GROUP BY g",
@@ -275,10 +271,12 @@ fn a_sum_never_wraps_around() {
 
 #[test]
 fn common_sql_features() {
-    let mut s = Session::open();
-    s.is(SHOP, &[]);
+    let mut s = shop();
     for (question, want) in [
-        ("SELECT DISTINCT CAST(at + 86400000 AS DATE) AS day FROM orders", r#"{"day":86400000}"#),
+        (
+            "SELECT DISTINCT CAST(at + INTERVAL '1 day' AS DATE) AS day FROM orders",
+            r#"{"day":86400000}"#,
+        ),
         ("SELECT median(amount) AS m FROM orders", r#"{"m":7.0}"#),
         ("SELECT count(*) AS n FROM orders WHERE at < now() AND at < current_date", r#"{"n":4}"#),
         ("SELECT count(*) AS n FROM orders WHERE customer LIKE 'a!nn' ESCAPE '!'", r#"{"n":2}"#),

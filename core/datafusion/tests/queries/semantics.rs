@@ -1,5 +1,8 @@
 //! Checks that one-off and continuous queries agree, on the shared expression vectors and on seeded
 //! random expressions.
+//!
+//! The vectors have the meaning of the builders' strings. A one-off query meets such expressions in
+//! the stored views of earlier releases.
 
 use crate::common::one_off;
 use datafusion::arrow::array::{ArrayRef, RecordBatch};
@@ -8,9 +11,10 @@ use std::time::Duration;
 use wellhead_base::env::Rng;
 use wellhead_datafusion::Engine;
 use wellhead_query::scan::schema;
-use wellhead_streams::expr::{Bound, Expr};
-use wellhead_streams::sql::Catalog;
-use wellhead_streams::{Chunk, Field, Format, Schema, Type};
+use wellhead_streams::ops::Functions;
+use wellhead_streams::sql::{self, Catalog, OneOffQuery};
+use wellhead_streams::{Chunk, Field, Format, Schema, TestDriver, Type};
+use wellhead_streams_sql::one_off_query;
 
 /// A column's values as JSON, as a record has them.
 fn values(ty: &Type, column: &ArrayRef) -> Vec<String> {
@@ -43,12 +47,18 @@ fn engine() -> Engine {
     .unwrap()
 }
 
+type Parser = fn(&str) -> wellhead_base::Result<OneOffQuery>;
+
+fn stored_view(text: &str) -> wellhead_base::Result<OneOffQuery> {
+    one_off_query(&wellhead_sql::parse_definition(text)?, false)
+}
+
 /// The type of an expression and its values for the rows, or what is wrong with it.
-fn asked(engine: &Engine, rows: &Chunk, e: &str) -> Result<Vec<String>, String> {
+fn asked(engine: &Engine, rows: &Chunk, e: &str, parse: Parser) -> Result<Vec<String>, String> {
     let message = |e: wellhead_base::Error| e.message().to_owned();
     let file = tempfile::NamedTempFile::with_suffix(".parquet").unwrap();
     let query = format!("SELECT {e} AS x FROM '{}' t", file.path().display());
-    let q = one_off(&query).map_err(message)?;
+    let q = parse(&query).map_err(message)?;
     let arrow = schema(rows.schema.fields().iter());
     let columns = rows.columns.iter().map(wellhead_query::scan::normal).collect();
     let batch = RecordBatch::try_new(arrow.clone(), columns).unwrap();
@@ -95,7 +105,7 @@ fn check(vectors: &str) {
         all += 1;
         // Queries do not distinguish negative zero.
         let want = line.get(1..6).unwrap_or_default().join("\t").replace("-0.0", "0.0");
-        let got = asked(&engine, &rows, line[0])
+        let got = asked(&engine, &rows, line[0], stored_view)
             .map_or_else(|e| e, |v| v.join("\t"))
             .replace("-0.0", "0.0");
         if got != want {
@@ -103,6 +113,24 @@ fn check(vectors: &str) {
         }
     }
     assert!(wrong.is_empty(), "{} of {all} differ:\n{}", wrong.len(), wrong.join("\n"));
+}
+
+/// The same as [`asked`], from a continuous query over records with `i`, `n` and `x`.
+fn continuous(records: &[Option<&[u8]>], e: &str) -> wellhead_base::Result<Vec<String>> {
+    let mut session = sql::Session::new();
+    session.run(&format!(
+        "CREATE STREAM t (i bigint, n bigint, x float); CREATE STREAM out AS SELECT {e} AS x FROM t"
+    ))?;
+    let mut driver = TestDriver::new(session.plan(), Functions::default())?;
+    for record in records {
+        driver.pipe("t", None, *record, 0)?;
+    }
+
+    let fields = session.catalog().find("out")?.2.fields();
+    let written = driver.read_all("out");
+    let written: Vec<_> = written.iter().map(|record| record.value.as_deref()).collect();
+    let column = Format::Json.decoder(fields)?.decode(&written).columns.remove(0);
+    Ok([vec![fields[0].ty.to_string()], values(&fields[0].ty, &column)].concat())
 }
 
 /// An expression that has a meaning in both.
@@ -151,12 +179,9 @@ fn random_cases_agree_in_both_engines() {
             vec![0; 8],
         );
         let e = draw(&mut rng, 3);
-        let bound = Expr::parse(&e).and_then(|e| Bound::new(&e, &schema));
-        let want = bound.and_then(|b| {
-            let column = b.eval(&rows)?;
-            Ok([vec![b.ty().to_string()], values(b.ty(), &column)].concat())
-        });
-        let (want, got) = (want.map_err(|e| e.message().to_owned()), asked(&engine, &rows, &e));
+        let want = continuous(&payloads, &e);
+        let (want, got) =
+            (want.map_err(|e| e.message().to_owned()), asked(&engine, &rows, &e, one_off));
         let plain = |r: &Result<Vec<String>, String>| {
             r.clone().ok().map(|v| v.join(" ").replace("-0.0", "0.0"))
         };

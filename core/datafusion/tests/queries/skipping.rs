@@ -20,7 +20,9 @@ use wellhead_query::warnings::QueryWarnings;
 use wellhead_query::{Program, Request};
 use wellhead_streams::sql::OneOffQuery;
 
-const STREAM: &str = "CREATE STREAM t (ts timestamp, n int, s string)";
+/// The unit gives `ts` milliseconds. A column of microseconds is stored as text, and skips nothing.
+const STREAM: &str = "CREATE STREAM t (ts timestamp, n int, s string) \
+                      WITH (timestamp_unit = 'ts=ms')";
 /// The length of a chunk with the cache off, and at the end of a partition.
 const CHUNK: i64 = 4096;
 const LONG_CHUNK: i64 = 8 * CHUNK;
@@ -154,7 +156,7 @@ fn time_ms(n: i64) -> i64 {
 
 /// The time of row `n` in SQL.
 fn time(n: i64) -> String {
-    format!("CAST({} AS timestamp)", time_ms(n))
+    format!("to_timestamp_millis({})", time_ms(n))
 }
 
 fn row(n: i64) -> (i64, String) {
@@ -217,7 +219,7 @@ fn only_infallible_comparisons_of_the_column_itself_skip() {
         ("ts > now() - INTERVAL '5' MINUTE".to_owned(), 0),
         ("ts < '2023-11-15 00:00:01'".to_owned(), CHUNK),
         ("ts <= DATE '2023-11-15'".to_owned(), CHUNK),
-        (format!("ts >= {}", time_ms(all - 1)), CHUNK),
+        (format!("ts >= to_timestamp({})", time_ms(all - 1) / 1000), CHUNK),
         (format!("ts < {second}"), CHUNK),
         (format!("{second} >= ts"), 2 * CHUNK),
         (format!("ts BETWEEN {second} AND {second} + INTERVAL '1' MINUTE"), CHUNK),
@@ -258,12 +260,12 @@ fn only_infallible_comparisons_of_the_column_itself_skip() {
 fn each_declaration_has_its_own_statistics() {
     let (mut f, all) = (Fixture::new(STREAM, false), 3 * CHUNK);
     f.produce(0..all);
-    let last = time_ms(all - 1);
+    let (last, last_time) = (time_ms(all - 1), time(all - 1));
     let declarations = [
-        ("ts timestamp, n int", "", format!("ts >= {last}"), CHUNK),
-        ("ts timestamp, n int", ", timestamp_unit = 'ts=ns'", format!("ts < {START_MS}"), all),
-        ("ts int, n int", ", timestamp = 'ts'", format!("ts >= {last}"), CHUNK),
-        ("ts int, n int", "", format!("ts >= {last}"), all),
+        ("ts timestamp, n int", ", timestamp_unit = 'ts=ms'", format!("ts >= {last_time}"), CHUNK),
+        ("ts timestamp, n int", ", timestamp_unit = 'ts=ns'", format!("ts < {}", time(0)), all),
+        ("ts bigint, n int", ", timestamp = 'ts'", format!("ts >= {last}"), CHUNK),
+        ("ts bigint, n int", "", format!("ts >= {last}"), all),
         // All rows are of that day, and later than its midnight.
         ("ts date, n int", "", "ts <= DATE '2023-11-15'".to_owned(), all),
     ];
@@ -274,7 +276,7 @@ fn each_declaration_has_its_own_statistics() {
         assert_eq!(f.rows_read(&query), rows, "{query}");
     }
 
-    let by_event_time = format!("SELECT sum(n) FROM t2 WHERE _timestamp > {last}");
+    let by_event_time = format!("SELECT sum(n) FROM t2 WHERE _timestamp > {last_time}");
     f.check(&by_event_time);
     let before = f.fetched_bytes();
     f.run(&f.session.engine, &by_event_time);
@@ -284,8 +286,7 @@ fn each_declaration_has_its_own_statistics() {
 #[test]
 fn a_skipped_chunk_repeats_its_warnings() {
     for is_cached in [false, true] {
-        let f =
-            Fixture::new("CREATE STREAM t (ts timestamp, n int, rare int, typo int)", is_cached);
+        let f = Fixture::new(&STREAM.replace("s string", "rare int, typo int"), is_cached);
         let odd = [
             "{",
             r#"{"ts":1700000000000,"n":[],"s":""}"#,
@@ -326,7 +327,7 @@ fn the_number_of_chunks_does_not_multiply_the_warnings_of_unknown_fields() {
 
 #[test]
 fn a_row_of_a_table_is_replaced_from_outside_the_range() {
-    let f = Fixture::new("CREATE TABLE t (k string PRIMARY KEY, ts timestamp, n int)", false);
+    let f = Fixture::new(&STREAM.replace("STREAM t (", "TABLE t (k string PRIMARY KEY, "), false);
     f.produce(0..2 * CHUNK);
     f.send(&f.session.producer, 0, [(1, row(2 * CHUNK).1), (2, String::new())].into_iter());
     assert_eq!(f.check(&total(&format!("ts < {}", time(4)))), ["2 3"]);
@@ -406,7 +407,7 @@ fn damaged_statistics_skip_nothing() {
 #[test]
 fn random_ranges_of_disordered_partitions_equal_a_full_scan() {
     for (seed, is_cached) in [(1, false), (2, true)] {
-        let f = Fixture::new(&format!("{STREAM} WITH (partitions = 2)"), is_cached);
+        let f = Fixture::new(&STREAM.replace("WITH (", "WITH (partitions = 2, "), is_cached);
         let mut rng = Rng::seeded(seed);
         let mut below = |n: i64| rng.below(n as u64) as i64;
         let mut end = 0;

@@ -4,7 +4,6 @@ use super::*;
 use crate::server::MemoryLimit;
 use crate::server::volume::Volume;
 use std::path::PathBuf;
-use wellhead_base::lock::Mutex;
 
 const VOLUME_BYTES: u64 = 80 << 20;
 /// Each unit of `n` is a row of 10 kB.
@@ -34,7 +33,9 @@ fn the_query_that_fills_a_volume_stops_before_the_others() {
     user.run(&format!("{ORDERS} {TOTALS} {HOG}; {}", orders(15, 10)));
     user.await_state("hog", "failed", "It continues when there is space");
     user.run("INSERT INTO orders VALUES ('tea', 0)");
-    until("the other query's row", || user.column("SELECT n FROM totals", "n") == [0, 150]);
+    until("the other query's row", || {
+        user.column("SELECT n FROM totals ORDER BY n", "n") == [0, 150]
+    });
     assert!(user.values("hog").len() < 105);
     FREE_BYTES.lock().push((path, VOLUME_BYTES));
     user.await_state("hog", "running", "");
@@ -70,7 +71,7 @@ fn no_single_record_stops_a_query_for_good() {
     let hog = HOG.replace("WITH (", "WITH (disk = '1 MiB', ");
     user.run(&format!("{ORDERS} {}, ('x', 300), ('x', 2); {hog}", orders(1, 1)));
     user.run(
-        "CREATE TABLE sizes WITH (memory = '8 MiB') AS
+        "CREATE MATERIALIZED VIEW sizes WITH (memory = '8 MiB') AS
          SELECT item, sum(octet_length(replace(repeat(item, n), 'x', repeat('y', 9000)))) AS n
          FROM orders GROUP BY item",
     );
@@ -95,7 +96,7 @@ fn a_window_may_exceed_the_disk_budget() {
     let (_broker, user) = open(directory.path(), &[]);
     user.run(
         "CREATE STREAM visits (n int, at timestamp) WITH (timestamp = 'at', partitions = 1);
-         CREATE TABLE daily WITH (memory = '8 MiB', disk = '1 MiB') AS
+         CREATE MATERIALIZED VIEW daily WITH (memory = '8 MiB', disk = '1 MiB') AS
          SELECT i, count(*) AS c, repeat('x', 600) AS pad
          FROM visits, UNNEST(generate_series(1, n)) AS u(i) GROUP BY i, TUMBLE('1 day') EMIT FINAL;
          INSERT INTO visits VALUES (6000, '2020-01-01 12:00:00'), (1, '2020-01-03 12:00:00')",

@@ -4,6 +4,12 @@ use super::isolation::{SECURED, allow, log_in};
 use super::*;
 use wellhead_broker::extension::{CLUSTER, Operation};
 
+impl User {
+    fn visit_at(&self, stream: &str, seconds: i64) {
+        self.run(&format!("INSERT INTO {stream} VALUES ('/', to_timestamp({seconds}))"));
+    }
+}
+
 #[test]
 fn a_window_waits_for_a_paused_writer_of_another_owner() {
     let directory = tempfile::tempdir().unwrap();
@@ -14,32 +20,34 @@ fn a_window_waits_for_a_paused_writer_of_another_owner() {
              WITH (timestamp = 'at', partitions = 2)"
         ));
     }
-    root.run("INSERT INTO visits SELECT * FROM east; INSERT INTO visits SELECT * FROM west");
-    root.run("PAUSE insert_visits_2");
-    root.await_state("insert_visits_2", "paused", "");
+    root.run("CREATE QUERY from_east AS INSERT INTO visits SELECT * FROM east");
+    root.run("CREATE QUERY from_west AS INSERT INTO visits SELECT * FROM west");
+    root.run("PAUSE from_west");
+    root.await_state("from_west", "paused", "");
     let ann = log_in(&broker, &root, "ann");
     allow(&root, "ann", Operation::Create, CLUSTER);
     allow(&root, "ann", Operation::Read, "visits");
     allow(&root, "ann", Operation::Write, "counts");
     ann.run(
-        "CREATE TABLE counts AS SELECT page, count(*) AS n FROM visits
+        "CREATE MATERIALIZED VIEW counts AS SELECT page, count(*) AS n FROM visits
          GROUP BY page, TUMBLE('1m') EMIT FINAL",
     );
     for name in ["east", "west"] {
-        root.run(&format!("INSERT INTO {name} VALUES ('/', 1000), ('/', 61000), ('/', 121000)"));
+        [1, 61, 121].into_iter().for_each(|seconds| root.visit_at(name, seconds));
     }
     root.client.catch_up(TIMEOUT).unwrap();
-    root.await_state("counts", "waiting", "upstream query insert_visits_2, which is paused");
+    root.await_state("counts", "waiting", "upstream query from_west, which is paused");
     assert!(root.values("counts").is_empty());
 
-    root.run("RESUME insert_visits_2");
+    root.run("RESUME from_west");
     root.client.catch_up(TIMEOUT).unwrap();
     assert_eq!(root.column("SELECT * FROM counts", "n"), [2, 2]);
 
-    root.run("PAUSE insert_visits_2");
-    root.await_state("insert_visits_2", "paused", "");
-    root.run("INSERT INTO east VALUES ('/', 181000); INSERT INTO west VALUES ('/', 122000)");
-    root.run("TERMINATE insert_visits_2");
+    root.run("PAUSE from_west");
+    root.await_state("from_west", "paused", "");
+    root.visit_at("east", 181);
+    root.visit_at("west", 122);
+    root.run("TERMINATE from_west");
     until("the window that the dropped writer held", || {
         root.client.catch_up(TIMEOUT).unwrap();
         root.column("SELECT * FROM counts", "n") == [2, 2, 2]
@@ -66,12 +74,13 @@ fn equivalent_edits_keep_the_window_that_a_discarded_row_has_closed() {
     let (_broker, user) = open(directory.path(), &[]);
     user.run(
         "CREATE STREAM a (k string, at timestamp, v int) WITH (timestamp = 'at', partitions = 1);
-         INSERT INTO a VALUES ('a', 1000, 1), ('a', 11000, 1), ('a', 35000, -1)",
+         INSERT INTO a VALUES ('a', to_timestamp(1), 1), ('a', to_timestamp(11), 1),
+             ('a', to_timestamp(35), -1)",
     );
     for (filter, counted) in [("v >= 0", "*"), ("v >= 0", "v"), ("v > -1", "v")] {
         user.run(&format!(
             "CREATE OR REPLACE STREAM b AS SELECT * FROM a WHERE {filter};
-             CREATE OR REPLACE TABLE t AS SELECT k, count({counted}) AS n FROM b
+             CREATE OR REPLACE MATERIALIZED VIEW t AS SELECT k, count({counted}) AS n FROM b
              GROUP BY k, TUMBLE('10s') EMIT FINAL"
         ));
         until("both windows", || {
@@ -90,7 +99,8 @@ fn a_lookup_waits_for_the_query_of_its_table() {
     user.await_state("totals", "paused", "");
     user.run(
         "INSERT INTO orders VALUES ('tea', 1);
-         CREATE STREAM seen AS SELECT t.n FROM orders o JOIN totals t ON o.item = t.item",
+         CREATE STREAM seen AS SELECT t.n FROM orders o
+           JOIN totals FOR SYSTEM_TIME AS OF PROCTIME() t ON o.item = t.item",
     );
     user.await_state("seen", "waiting", "upstream query totals");
     user.run("RESUME totals");
@@ -104,16 +114,19 @@ fn an_aggregate_over_a_stream_and_a_table_follows_both() {
     let (_broker, user) = open(directory.path(), &[]);
     user.run(&format!(
         "{ORDERS} CREATE TABLE items (item string KEY, shelf string) WITH (partitions = 2);
-         CREATE TABLE shelves AS SELECT shelf, sum(n) AS n FROM orders o
+         CREATE MATERIALIZED VIEW shelves AS SELECT shelf, sum(n) AS n FROM orders o
            JOIN items i ON o.item = i.item GROUP BY shelf;
          INSERT INTO orders VALUES ('tea', 3)"
     ));
     user.client.catch_up(TIMEOUT).unwrap();
     for shelf in ["top", "bottom"] {
-        user.run(&format!("INSERT INTO items VALUES ('tea', '{shelf}')"));
+        user.run(&format!(
+            "INSERT INTO items VALUES ('tea', '{shelf}')
+             ON CONFLICT (item) DO UPDATE SET shelf = excluded.shelf"
+        ));
         user.client.catch_up(TIMEOUT).unwrap();
         let expected = serde_json::json!([{"shelf": shelf, "n": 3}]);
-        assert_eq!(rows(&user.run("SELECT * FROM shelves")), expected);
+        assert_eq!(user.select("SELECT * FROM shelves"), expected);
     }
 }
 
@@ -133,11 +146,12 @@ fn a_reader_reports_hidden_writers_without_their_names() {
     allow(&root, "ann", Operation::Read, "visits");
     allow(&root, "ann", Operation::Write, "counts");
     ann.run(
-        "CREATE TABLE counts AS SELECT page, count(*) AS n FROM visits GROUP BY page, TUMBLE('1m')",
+        "CREATE MATERIALIZED VIEW counts AS SELECT page, count(*) AS n FROM visits
+         GROUP BY page, TUMBLE('1m')",
     );
-    for time in [600_000, 1_000] {
+    for seconds in [600, 1] {
         assert_eq!(ann.query("counts")["warnings"], Value::Null);
-        root.run(&format!("INSERT INTO raw VALUES ('/', {time})"));
+        root.visit_at("raw", seconds);
         root.client.catch_up(TIMEOUT).unwrap();
     }
     until("the warning", || ann.query("counts")["warnings"].to_string().contains("allow Read"));

@@ -35,7 +35,7 @@ fn odd_records_pass_a_chain_of_queries() {
              WITH (timestamp = 'at', partitions = 1);
          CREATE STREAM b WITH (dead_letter_topic = 'bad') AS SELECT * FROM a;
          CREATE STREAM c AS SELECT pad FROM b;
-         CREATE TABLE keys AS SELECT pad, count(*) AS n FROM a GROUP BY pad",
+         CREATE MATERIALIZED VIEW keys AS SELECT pad, count(*) AS n FROM a GROUP BY pad",
     );
     user.properties.push(("message.max.bytes".into(), "2000000".into()));
     for (at, bytes) in [(253_402_214_400_000_i64, 1), (1 << 51, 1), (-1, 1_020_000), (1, 1_020_000)]
@@ -51,7 +51,8 @@ fn odd_records_pass_a_chain_of_queries() {
     assert_eq!(user.column("SHOW QUERIES", "restarts"), [0, 0, 0]);
     user.run(
         "CREATE STREAM bad (topic string);
-         CREATE TABLE rates AS SELECT count(*) AS n FROM bad GROUP BY topic, TUMBLE('1 day')",
+         CREATE MATERIALIZED VIEW rates AS SELECT count(*) AS n FROM bad
+         GROUP BY topic, TUMBLE('1 day')",
     );
     user.client.catch_up(TIMEOUT).unwrap();
     assert_eq!(user.column("SELECT n FROM rates", "n"), [1]);
@@ -63,7 +64,7 @@ fn a_row_beyond_max_ahead_is_a_dead_letter_whose_replay_makes_no_row_late() {
     let (_broker, user) = open(directory.path(), &[]);
     let create = |bound| {
         format!(
-            "CREATE OR REPLACE TABLE t WITH (max_ahead = '{bound}') AS
+            "CREATE OR REPLACE MATERIALIZED VIEW t WITH (max_ahead = '{bound}') AS
              SELECT count(*) AS n FROM a GROUP BY k, TUMBLE('1s')"
         )
     };
@@ -152,11 +153,11 @@ fn a_row_without_values_is_not_a_deletion() {
         "CREATE TABLE t (k int KEY, v int) WITH (partitions = 1);
          CREATE TABLE ids (k int KEY) WITH (partitions = 1);
          CREATE TABLE plain (k int KEY, v string) WITH (partitions = 1, format = 'text');
-         INSERT INTO t VALUES (1, NULL), (2, 2); INSERT INTO t (k) VALUES (2);
+         INSERT INTO t VALUES (1, NULL), (2, 2); DELETE FROM t WHERE k = 2;
          INSERT INTO ids VALUES (1); INSERT INTO ids (k) VALUES (2)",
     );
     assert_eq!(user.column("SELECT * FROM t", "k"), [1]);
-    assert_eq!(user.column("SELECT * FROM ids", "k"), [1, 2]);
+    assert_eq!(user.column("SELECT * FROM ids ORDER BY k", "k"), [1, 2]);
     user.refused("INSERT INTO plain VALUES (1, NULL)", "cannot hold NULL");
 }
 
@@ -168,7 +169,7 @@ fn a_record_that_breaks_an_inferred_schema_waits_for_a_declaration() {
         user.produce(&ProducerRecord::to("a").value(format!(r#"{{"n":{n}}}"#).as_bytes()));
     };
     write("1");
-    user.run("CREATE TABLE t AS SELECT sum(n) AS n FROM a");
+    user.run("CREATE MATERIALIZED VIEW t AS SELECT sum(n) AS n FROM a");
     ["0.5", "0.25", "[]", "2"].into_iter().for_each(write);
     let expect = |sum: f64, letters: usize| {
         until("the dead letters", || user.query("t")["dead_letters"] == letters);
@@ -216,8 +217,9 @@ fn a_strict_error_names_a_row_of_a_table_by_its_key() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
     user.run(
-        "CREATE STREAM a (k string, n int) WITH (partitions = 1, strict = true);
-         CREATE TABLE t WITH (format = 'int32') AS SELECT k, sum(n) AS n FROM a GROUP BY k;
+        "CREATE STREAM a (k string, n bigint) WITH (partitions = 1, strict = true);
+         CREATE MATERIALIZED VIEW t WITH (format = 'int32') AS
+         SELECT k, sum(n) AS n FROM a GROUP BY k;
          INSERT INTO a VALUES ('tea, green', 9000000000)",
     );
     let skip = "SKIP 't/tea%2C green' IN t";

@@ -11,11 +11,11 @@ const SOURCE: &str = "CREATE OR REPLACE STREAM raw (g string, v int, at timestam
 const BRANCHES: [&str; 2] = ["SELECT g, v * $8 AS v FROM clean", "SELECT g, v FROM raw"];
 const CHAIN: [(&str, &str, &str); 5] = [
     ("STREAM", "clean", "SELECT g, $1 AS v, at FROM raw $2"),
-    ("TABLE", "sums", "SELECT $3 AS g, sum(v) AS $4 $9 FROM merged $5 GROUP BY $3 $9"),
-    ("TABLE", "large", "SELECT * FROM sums WHERE $4 > $6"),
-    ("TABLE", "overall", "SELECT count(*) AS c, sum($4) AS s FROM large"),
+    ("MATERIALIZED VIEW", "sums", "SELECT $3 AS g, sum(v) AS $4 $9 FROM merged $5 GROUP BY $3 $9"),
+    ("MATERIALIZED VIEW", "large", "SELECT * FROM sums WHERE $4 > $6"),
+    ("MATERIALIZED VIEW", "overall", "SELECT count(*) AS c, sum($4) AS s FROM large"),
     (
-        "TABLE",
+        "MATERIALIZED VIEW",
         "windows",
         "SELECT g, window_start, window_end, max(v) AS $4 FROM clean GROUP BY g, $7",
     ),
@@ -40,7 +40,10 @@ fn script(chosen: &[usize], as_views: bool) -> String {
     let merged = if as_views {
         format!("CREATE OR REPLACE VIEW merged AS {};\n", BRANCHES.join(" UNION ALL "))
     } else {
-        let inserts = BRANCHES.map(|query| format!("INSERT INTO merged {query};\n")).concat();
+        let insert = |i: usize| {
+            format!("CREATE OR REPLACE QUERY branch{i} AS INSERT INTO merged {};\n", BRANCHES[i])
+        };
+        let inserts = [0, 1].map(insert).concat();
         format!(
             "CREATE OR REPLACE STREAM merged (g string, v int) WITH (partitions = 2); {inserts}"
         )
@@ -72,10 +75,9 @@ fn simulate(seed: u64) {
                 let at = rng.below(CHOICES.len() as u64) as usize;
                 chosen[at] = (chosen[at] + 1) % CHOICES[at].len();
             }
-            for result in user.client.execute(&script(&chosen, false), TIMEOUT).unwrap() {
-                eprintln!("{}", result.message);
-                assert!(!result.message.contains("Warning"), "seed {seed}");
-            }
+            let said = report(&user.run(&script(&chosen, false)));
+            eprintln!("{said}");
+            assert!(!said.contains("Warning"), "seed {seed}");
         }
         insert_rows(&user, &mut rng, round * 5);
         if rng.below(3) == 0 {
@@ -92,9 +94,8 @@ fn simulate(seed: u64) {
             assert_eq!(stored, fresh, "seed {seed}, {name} of\n{}", script(&chosen, false));
         }
     }
-    let repeated = user.client.execute(&script(&chosen, false), TIMEOUT).unwrap();
-    let is_kept = |said: &str| said.ends_with("is unchanged") || said.ends_with("already exists");
-    assert!(repeated.iter().all(|result| is_kept(&result.message)), "{repeated:?}");
+    let repeated = report(&user.run(&script(&chosen, false)));
+    assert!(repeated.lines().all(|line| line.ends_with("is unchanged")), "{repeated}");
 }
 
 #[test]

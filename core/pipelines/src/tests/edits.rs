@@ -4,15 +4,6 @@ use super::*;
 use serde_json::json;
 use wellhead_client::admin::{ConfigResource, NewTopic, ResourceType};
 
-impl User {
-    #[track_caller]
-    pub(super) fn says(&self, script: &str, parts: &[&str]) {
-        let results = self.client.execute(script, TIMEOUT).expect(script);
-        let said = results.into_iter().map(|r| r.message).collect::<Vec<_>>().join("\n");
-        assert!(parts.iter().all(|part| said.contains(part)), "{script}: {said}");
-    }
-}
-
 #[test]
 fn an_edit_that_needs_expired_input_is_refused_unless_its_state_can_continue() {
     let directory = tempfile::tempdir().unwrap();
@@ -23,7 +14,7 @@ fn an_edit_that_needs_expired_input_is_refused_unless_its_state_can_continue() {
     user.admin.delete_records(&ends, TIMEOUT).unwrap();
     let edit = |with: &str, value: &str, filter: &str| {
         format!(
-            "CREATE OR REPLACE TABLE totals {with} AS \
+            "CREATE OR REPLACE MATERIALIZED VIEW totals {with} AS \
              SELECT item, {value} AS m FROM orders {filter} GROUP BY item"
         )
     };
@@ -50,9 +41,11 @@ fn declining_a_backfill_never_resets_an_unchanged_aggregate() {
     let members = NewTopic { name: "members".into(), partitions: 1, ..NewTopic::default() };
     user.admin.create_topics(&[NewTopic { replication: 1, ..members }], TIMEOUT, false).unwrap();
     let query = |more| format!("SELECT club, count(*) AS n {more} FROM members GROUP BY club");
-    let alone = |with, more| format!("CREATE OR REPLACE TABLE clubs {with} AS {};", query(more));
+    let alone = |with, more| {
+        format!("CREATE OR REPLACE MATERIALIZED VIEW clubs {with} AS {};", query(more))
+    };
     let piped = |with, more| {
-        let table = format!("CREATE TABLE piped AS {};", query(more));
+        let table = format!("CREATE MATERIALIZED VIEW piped AS {};", query(more));
         format!("CREATE OR REPLACE PIPELINE p {with} AS BEGIN {table} END;")
     };
     user.run("CREATE TABLE members (id int KEY, club string, age int)");
@@ -75,11 +68,11 @@ fn declining_a_backfill_never_resets_an_unchanged_aggregate() {
 fn a_dry_run_reports_on_the_dependents_and_changes_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[("wellhead.queries.enable", "false")]);
-    let totals = "CREATE OR REPLACE TABLE totals AS \
+    let totals = "CREATE OR REPLACE MATERIALIZED VIEW totals AS \
                   SELECT item, sum(n) AS n, count(*) AS c FROM copies GROUP BY item;";
-    let best = "CREATE OR REPLACE TABLE best AS SELECT max(n) AS most FROM totals;";
+    let best = "CREATE OR REPLACE MATERIALIZED VIEW best AS SELECT max(n) AS most FROM totals;";
     let script = [ORDERS, COPIES, totals, best].concat();
-    user.says(&format!("EXPLAIN SCRIPT {script}"), &["Created table best"]);
+    user.says(&format!("EXPLAIN SCRIPT {script}"), &["Created materialized view best"]);
     assert_eq!(user.topics(), [""; 0]);
 
     user.run(&script);
@@ -120,26 +113,24 @@ fn a_dry_run_reports_on_the_dependents_and_changes_nothing() {
 fn an_edited_insert_keeps_its_offsets_and_its_siblings() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
-    let insert = |factor: &i64| format!("INSERT INTO s SELECT n * {factor} AS n FROM orders;");
-    let script = |factors: &[i64]| {
-        let inserts: String = factors.iter().map(insert).collect();
-        format!("CREATE OR REPLACE STREAM s (n int) WITH (partitions = 1); {inserts}")
+    let script = |first: i64, second: i64| {
+        format!(
+            "CREATE OR REPLACE STREAM s (n int) WITH (partitions = 1);
+             CREATE OR REPLACE QUERY a AS INSERT INTO s SELECT n * {first} AS n FROM orders;
+             CREATE OR REPLACE QUERY b AS INSERT INTO s SELECT n * {second} AS n FROM orders;"
+        )
     };
     let sum_after = |n: i64| {
         user.run(&format!("INSERT INTO orders VALUES ('tea', {n})"));
         user.client.catch_up(TIMEOUT).unwrap();
         user.select("SELECT sum(n) AS n FROM s")[0]["n"].take()
     };
-    user.run(&[ORDERS, &script(&[1, 2])].concat());
+    user.run(&[ORDERS, &script(1, 2)].concat());
     assert_eq!(sum_after(1), 3);
-    user.says(&script(&[4, 2]), &["Replaced query insert_s_1", "insert_s_2 already exists"]);
+    user.says(&script(4, 2), &["Replaced query a", "b is unchanged"]);
     assert_eq!(sum_after(10), 63);
-    user.refused(&script(&[5]), "lacks insert_s_1, insert_s_2");
-    user.says(&format!("EXPLAIN {}", insert(&5)), &["Created query insert_s_3", "both now run"]);
-    for factor in [2, 3] {
-        user.says(&format!("CREATE OR REPLACE QUERY q AS {}", insert(&factor)), &["Replaced"]);
-    }
-    assert_eq!(user.column("SHOW QUERIES", "name"), ["insert_s_1", "q"]);
+    user.says(&script(4, 3), &["a is unchanged", "Replaced query b"]);
+    assert_eq!(user.column("SHOW QUERIES", "name"), ["a", "b"]);
     assert_eq!(sum_after(100), 763);
 }
 
@@ -160,9 +151,10 @@ fn a_lookup_of_an_edited_table_waits_for_it_and_sees_only_new_rows() {
     let view = |n| format!("CREATE OR REPLACE VIEW taxed AS SELECT item, p * {n} AS p FROM net;");
     user.run(&format!(
         "{ORDERS} CREATE TABLE net (item string KEY, p int) WITH (partitions = 2); {}
-         CREATE TABLE prices AS SELECT * FROM taxed;
-         CREATE STREAM sold AS SELECT o.item, n * p AS n FROM orders o JOIN prices USING (item);
-         CREATE TABLE totals AS SELECT item, sum(n) AS n FROM sold GROUP BY item;
+         CREATE MATERIALIZED VIEW prices AS SELECT * FROM taxed;
+         CREATE STREAM sold AS SELECT o.item, n * p AS n FROM orders o
+           JOIN prices FOR SYSTEM_TIME AS OF PROCTIME() USING (item);
+         CREATE MATERIALIZED VIEW totals AS SELECT item, sum(n) AS n FROM sold GROUP BY item;
          INSERT INTO net VALUES ('tea', 1)",
         view(2)
     ));
@@ -212,12 +204,13 @@ fn an_edit_takes_the_rest_of_its_script_into_account() {
     user.client.catch_up(TIMEOUT).unwrap();
     let rename = "CREATE OR REPLACE STREAM copies AS SELECT item, abs(n) AS m FROM orders;";
     let before = user.values("__wellhead_catalog");
-    for refused in ["CREATE STREAM s AS SELECT n FROM copies", "CREATE STREAM s (n int)"] {
+    for refused in ["CREATE STREAM s AS SELECT n FROM copies", "CREATE STREAM orders (n int)"] {
         user.refused(&format!("{rename}\n\n{refused}"), "(line 3, ");
     }
     assert_eq!(user.values("__wellhead_catalog"), before);
 
-    let totals = "CREATE TABLE totals AS SELECT item, sum(m) AS n FROM copies GROUP BY item;";
+    let totals =
+        "CREATE MATERIALIZED VIEW totals AS SELECT item, sum(m) AS n FROM copies GROUP BY item;";
     let apart = format!("EXPLAIN SCRIPT {rename} PAUSE copies; {totals}");
     user.says(&apart, &["copies has rows of an earlier definition"]);
     let declared =
@@ -230,8 +223,8 @@ fn an_edit_takes_the_rest_of_its_script_into_account() {
 fn a_corrected_type_rebuilds_the_readers_of_a_declaration() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
-    let count = "CREATE TABLE counted AS SELECT count(*) AS c FROM orders;";
-    let best = "CREATE TABLE best AS SELECT max(n) AS n FROM totals";
+    let count = "CREATE MATERIALIZED VIEW counted AS SELECT count(*) AS c FROM orders;";
+    let best = "CREATE MATERIALIZED VIEW best AS SELECT max(n) AS n FROM totals";
     user.run(&[ORDERS, TOTALS, count, best].concat());
     user.produce(&ProducerRecord::to("orders").key(b"tea").value(br#"{"n":2.5}"#));
     assert_eq!(user.order("tea", 1)["n"], 1);
@@ -264,11 +257,11 @@ fn an_edit_is_refused_for_a_dependent_without_its_input_until_that_declines_the_
              WITH (partitions = 1 {with});"
         )
     };
-    let days = "CREATE OR REPLACE TABLE days AS
+    let days = "CREATE OR REPLACE MATERIALIZED VIEW days AS
                 SELECT item, sum(n) AS n FROM orders GROUP BY item, TUMBLE('1d');";
     let view = "CREATE OR REPLACE VIEW large AS SELECT item, n FROM orders WHERE n > 0;";
     user.run(&[&orders(""), days, view, &TOTALS.replace("orders", "large")].concat());
-    user.run("INSERT INTO orders VALUES ('tea', 1, 1000)");
+    user.run("INSERT INTO orders VALUES ('tea', 1, to_timestamp(1))");
     user.client.catch_up(TIMEOUT).unwrap();
     user.admin.delete_records(&[TopicPartition::new("orders", 0).at(-1)], TIMEOUT).unwrap();
     user.refused(&days.replace("AS n", "AS m"), "no longer has");
@@ -282,7 +275,7 @@ fn an_edit_is_refused_for_a_dependent_without_its_input_until_that_declines_the_
     user.refused(&lenient, "TABLE days WITH (backfill = false)");
     let declined = days.replace("days AS", "days WITH (backfill = false) AS");
     user.says(&(lenient + &declined), &["days applies to new rows only"]);
-    user.run("INSERT INTO orders VALUES ('tea', 2, 1000)");
+    user.run("INSERT INTO orders VALUES ('tea', 2, to_timestamp(1))");
     user.client.catch_up(TIMEOUT).unwrap();
     assert_eq!(user.select("SELECT sum(n) AS n FROM days"), json!([{"n": 3}]));
 }
@@ -291,8 +284,9 @@ fn an_edit_is_refused_for_a_dependent_without_its_input_until_that_declines_the_
 fn a_column_that_a_reader_does_not_use_writes_nothing_to_it() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
-    let large = "CREATE OR REPLACE TABLE large AS SELECT item, n FROM totals WHERE n > 0;";
-    let copy = "CREATE OR REPLACE TABLE copy AS SELECT * FROM totals";
+    let large =
+        "CREATE OR REPLACE MATERIALIZED VIEW large AS SELECT item, n FROM totals WHERE n > 0;";
+    let copy = "CREATE OR REPLACE MATERIALIZED VIEW copy AS SELECT * FROM totals";
     let script = [&TOTALS.replace("CREATE", "CREATE OR REPLACE"), large, copy].concat();
     user.run(&[ORDERS, &script].concat());
     user.order("tea", 1);

@@ -45,7 +45,8 @@ impl User {
 
     /// Inserts 30 visits of two pages in one minute, which reach all partitions.
     fn visit(&self, minute: i64) {
-        let row = |n: i64| format!("({n}, 'p{}', {})", n % 2, minute * 60_000 + n);
+        let row =
+            |n: i64| format!("({n}, 'p{}', to_timestamp_millis({}))", n % 2, minute * 60_000 + n);
         let rows: Vec<_> = (0..30).map(row).collect();
         self.run(&format!("INSERT INTO visits VALUES {}", rows.join(",")));
     }
@@ -57,13 +58,13 @@ fn a_query_is_rescaled_edited_paused_and_dropped() {
     let (_nodes, user) = cluster(&directories);
     let pages = |instances: u16, more: &str| {
         format!(
-            "CREATE OR REPLACE TABLE pages WITH (instances = {instances}) AS
+            "CREATE OR REPLACE MATERIALIZED VIEW pages WITH (instances = {instances}) AS
              SELECT page, count(*) AS n{more} FROM visits GROUP BY page;"
         )
     };
     let counts = || {
         user.client.catch_up(TIMEOUT).unwrap();
-        user.column("SELECT n FROM pages", "n")
+        column_of(&user.pull("pages", &[]).unwrap().0, "n")
     };
     user.run(&format!("{VISITS} {}", pages(3, "")));
     user.await_instances("pages", 2);
@@ -76,7 +77,7 @@ fn a_query_is_rescaled_edited_paused_and_dropped() {
     user.run(&pages(2, ", sum(id) AS ids"));
     user.await_instances("pages", 2);
     assert_eq!(counts(), [30, 30]);
-    assert_eq!(user.column("SELECT ids FROM pages", "ids"), [420, 450]);
+    assert_eq!(user.column("SELECT ids FROM pages ORDER BY page", "ids"), [420, 450]);
     assert_eq!(user.query("pages")["warnings"], Value::Null);
 
     user.run("PAUSE pages");
@@ -110,7 +111,7 @@ fn a_chain_passes_its_watermarks_and_is_refilled() {
         )
     };
     user.run(&format!(
-        "{VISITS} {} CREATE TABLE minutes WITH (instances = 2) AS
+        "{VISITS} {} CREATE MATERIALIZED VIEW minutes WITH (instances = 2) AS
          SELECT page, count(*) AS n FROM copies GROUP BY page, TUMBLE('1m') EMIT FINAL",
         copies("id >= 0")
     ));
@@ -134,7 +135,7 @@ fn the_state_is_converted_when_a_source_gains_partitions() {
     let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let (_nodes, user) = cluster(&directories);
     user.run(&format!(
-        "{VISITS} CREATE TABLE ids WITH (instances = 2) AS
+        "{VISITS} CREATE MATERIALIZED VIEW ids WITH (instances = 2) AS
          SELECT id, count(*) AS n FROM visits GROUP BY id"
     ));
     user.await_instances("ids", 2);
@@ -153,7 +154,7 @@ fn a_conversion_does_not_wait_for_a_retired_sibling_that_has_returned() {
     let (_broker, user) = open(directory.path(), &[]);
     let pages = |more: &str| {
         format!(
-            "CREATE OR REPLACE TABLE pages WITH (instances = 2) AS
+            "CREATE OR REPLACE MATERIALIZED VIEW pages WITH (instances = 2) AS
              SELECT page, count(*) AS n{more} FROM visits GROUP BY page;"
         )
     };
@@ -207,7 +208,7 @@ fn a_conversion_does_not_wait_for_a_retired_sibling_that_has_returned() {
         remove("other");
     });
     user.client.catch_up(TIMEOUT).unwrap();
-    assert_eq!(user.column("SELECT ids FROM pages", "ids"), [210, 225]);
+    assert_eq!(user.column("SELECT ids FROM pages ORDER BY page", "ids"), [210, 225]);
     assert_eq!(user.query("pages")["restarts"], 0);
 }
 
@@ -254,18 +255,20 @@ fn instances_are_refused_where_they_cannot_be_right() {
     for (kind, query, why) in [
         (
             "STREAM",
-            "SELECT v.page, b.boss FROM visits v JOIN users u ON v.id = u.id
-             JOIN users b ON u.boss = b.id",
+            "SELECT v.page, b.boss FROM visits v
+             JOIN users FOR SYSTEM_TIME AS OF PROCTIME() u ON v.id = u.id
+             JOIN users FOR SYSTEM_TIME AS OF PROCTIME() b ON u.boss = b.id",
             "a second lookup in one table",
         ),
         (
-            "TABLE",
+            "MATERIALIZED VIEW",
             "SELECT n, count(*) AS pages FROM minutes GROUP BY n, TUMBLE('1h')",
             "the output of a final window",
         ),
         (
             "STREAM",
-            "SELECT v.page, u.boss FROM visits v JOIN users u ON v.id + 1 = u.id",
+            "SELECT v.page, u.boss FROM visits v
+             JOIN users FOR SYSTEM_TIME AS OF PROCTIME() u ON v.id + 1 = u.id",
             "a time column that the table lacks",
         ),
     ] {

@@ -53,7 +53,7 @@ fn a_query_has_the_current_acls_of_its_creator() {
         ann.refused(TOTALS, error);
         allow(&root, "ann", operation, resource);
     }
-    assert_eq!(ann.run(TOTALS).message, "Created table totals");
+    assert_eq!(ann.run(TOTALS).message, "Created materialized view totals");
     assert_eq!(root.order("tea", 1)["n"], 1);
     ann.refused("INSERT INTO orders VALUES ('tea', 1)", "on TOPIC orders");
     ann.refused("DROP TABLE totals DELETE TOPIC", "on TOPIC totals");
@@ -61,16 +61,21 @@ fn a_query_has_the_current_acls_of_its_creator() {
     allow(&root, "bob", Operation::Create, CLUSTER);
     let replace = TOTALS.replace("CREATE", "CREATE OR REPLACE");
     let statements = ["PAUSE totals", "DROP TABLE totals", "EXPLAIN totals"];
-    for statement in statements.into_iter().chain(["SELECT * FROM totals"]) {
-        bob.refused(statement, "has no stream, table, query or sink totals");
+    let hidden = "has no stream, table, query or sink totals";
+    for statement in statements {
+        bob.refused(statement, hidden);
     }
+    bob.refused_pull("totals", &[], hidden);
+    bob.refused("SELECT * FROM totals", "no stream or table totals");
     assert_eq!(bob.run("DROP TABLE IF EXISTS totals").message, "totals does not exist");
     assert!(bob.query("totals").is_null() && bob.column("SHOW TABLES", "name").is_empty());
     allow(&root, "bob", Operation::Describe, "totals");
     for statement in statements.into_iter().chain([&*replace]) {
         assert_eq!(bob.refused(statement, "another owner"), Code::CLUSTER_AUTHORIZATION_FAILED);
     }
-    bob.refused("SELECT * FROM totals", "on TOPIC totals");
+    bob.refused_pull("totals", &[], "on TOPIC totals");
+    let code = bob.refused("SELECT * FROM totals WHERE item = 'tea'", "totals");
+    assert_eq!(code, Code::TOPIC_AUTHORIZATION_FAILED);
     allow(&root, "bob", Operation::Read, "totals");
     assert_eq!(bob.column("SELECT * FROM totals", "n"), [1]);
     let as_node = br#"{"v1":{"sync":{"known":{"session":0,"changes":0}}}}"#;
@@ -134,7 +139,7 @@ fn a_query_stops_while_disk_space_is_low_and_loses_nothing() {
     user.await_state("totals", "failed", "kept for the log");
     user.run("INSERT INTO orders VALUES ('tea', 1)");
     assert_eq!(user.client.catch_up(TIMEOUT).unwrap_err().code, Code::STATE);
-    assert_eq!(user.refused("SELECT * FROM totals", "kept for the log"), Code::FS);
+    assert_eq!(user.refused_pull("totals", &[], "kept for the log"), Code::FS);
     assert_eq!(user.values("totals"), [""; 0]);
     *FULL_DISK.lock() = None;
     user.await_state("totals", "running", "");
@@ -173,7 +178,8 @@ fn the_server_opens_only_its_own_registry_and_stores_no_secret() {
     let schema = json!({"type": "record", "name": "s", "fields": [{"name": "n", "type": "long"}]});
     std::fs::write(&path, schema.to_string()).unwrap();
     let text = declare(format!("schema_file = '{}'", path.display()));
-    let request = json!({"text": text, "files": {}, "request_id": 1, "is_retry": false});
+    let sent = root.connection.lock().with_dialect(&text);
+    let request = json!({"text": sent, "files": {}, "request_id": 1, "is_retry": false});
     let body = to_json(&json!({"v1": {"execute": request}}));
     let refused = root.admin.extension_request(body.as_bytes(), TIMEOUT).unwrap_err();
     assert_eq!(refused.code, Code::POLICY_VIOLATION);
@@ -236,7 +242,7 @@ fn a_query_that_cannot_keep_its_budget_fails_alone() {
     user.run(&[ORDERS, TOTALS].concat());
     let list = |name, memory| {
         user.run(&format!(
-            "CREATE OR REPLACE TABLE {name} WITH (memory = '{memory}') AS
+            "CREATE OR REPLACE MATERIALIZED VIEW {name} WITH (memory = '{memory}') AS
              SELECT item, cardinality(collect(repeat(item, n))) AS n FROM orders GROUP BY item"
         ))
     };
@@ -262,7 +268,7 @@ fn a_larger_budget_with_backfill_recovers_the_rows_of_a_table() {
     user.run(ORDERS);
     let list = |options: &str| {
         user.run(&format!(
-            "CREATE OR REPLACE TABLE lists WITH ({options}) AS
+            "CREATE OR REPLACE MATERIALIZED VIEW lists WITH ({options}) AS
              SELECT item, cardinality(collect(repeat(item, total))) AS n
              FROM (SELECT item, n, max(n) AS total FROM orders GROUP BY item, n) GROUP BY item"
         ));
@@ -343,8 +349,7 @@ fn the_deepest_accepted_expression_runs() {
     let (_broker, user) = open(directory.path(), &[]);
     user.run(ORDERS);
     let nested = |depth| format!("sum({}n{})", "abs(".repeat(depth), ")".repeat(depth));
-    let create =
-        |depth: &usize| user.client.execute(&TOTALS.replace("sum(n)", &nested(*depth)), TIMEOUT);
+    let create = |depth: &usize| user.execute(&TOTALS.replace("sum(n)", &nested(*depth)));
     // The client parses too, and a test's thread has a smaller stack than a program's main thread.
     let deepest = std::thread::scope(|scope| {
         let search = || (1..70).rev().find(|depth| create(depth).is_ok());
@@ -371,8 +376,6 @@ fn an_undeclared_topic_needs_only_read_and_shows_nothing_without_it() {
         [("no topic of that name", Operation::Describe), ("Read permission", Operation::Read)]
     {
         ann.refused("DESCRIBE wages", error);
-        let found = ann.read("DESCRIBE wages", &Value::Null).unwrap_err();
-        assert!(found.message().contains(error), "{found}");
         allow(&root, "ann", operation, "wages");
     }
     allow(&root, "ann", Operation::Read, "high");

@@ -8,7 +8,7 @@ const PROPERTIES: [(&str, &str); 2] = [
     ("wellhead.admin.listener", "127.0.0.1:0"),
 ];
 /// Each unit of `n` is a group of 10 kB.
-const LARGE: &str = "CREATE TABLE large AS
+const LARGE: &str = "CREATE MATERIALIZED VIEW large AS
     SELECT i, length(max(repeat(repeat(item, 100), 100))) AS bytes, count(*) AS n
     FROM orders, UNNEST(generate_series(1, n)) AS u(i) GROUP BY i";
 

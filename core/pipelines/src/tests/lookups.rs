@@ -8,13 +8,17 @@ const PRICES: &str = "CREATE TABLE prices (item string KEY, p int) WITH (partiti
 
 fn revenue(table: &str, options: &str, columns: &str) -> String {
     format!(
-        "CREATE OR REPLACE TABLE revenue {options} AS SELECT s.item, sum(p) AS total {columns}
-         FROM sales s JOIN {table} t ON s.item = t.item GROUP BY s.item, TUMBLE('1d')"
+        "CREATE OR REPLACE MATERIALIZED VIEW revenue {options} AS
+         SELECT s.item, sum(p) AS total {columns}
+         FROM sales s JOIN {table} FOR SYSTEM_TIME AS OF PROCTIME() t ON s.item = t.item
+         GROUP BY s.item, TUMBLE('1d')"
     )
 }
 
 fn taxed(factor: i32) -> String {
-    format!("CREATE OR REPLACE TABLE taxed AS SELECT item, p * {factor} AS p FROM prices;")
+    format!(
+        "CREATE OR REPLACE MATERIALIZED VIEW taxed AS SELECT item, p * {factor} AS p FROM prices;"
+    )
 }
 
 impl User {
@@ -59,7 +63,7 @@ fn a_rebuild_that_would_look_up_other_versions_must_be_accepted() {
     until("the warning", || user.query("revenue")["warnings"].to_string().contains("records: 1"));
     user.refused(&edit(""), "WITH (backfill = true)");
     assert_eq!(user.column("SELECT * FROM revenue", "total"), [1]);
-    assert!(user.run(&edit("WITH (backfill = true)")).message.contains("may meet other versions"));
+    user.says(&edit("WITH (backfill = true)"), &["may meet other versions"]);
     user.client.catch_up(TIMEOUT).unwrap();
     assert_eq!(user.column("SELECT * FROM revenue", "total"), [2]);
 }
@@ -72,7 +76,7 @@ fn a_rebuild_warns_if_rows_were_late() {
     user.write_tea("prices", r#"{"p":1}"#, 1_000);
     for (days, column, warns) in [(5, ", max(p) AS top", false), (1, ", min(p) AS low", true)] {
         user.write_tea("sales", "{}", days * 86_400_000);
-        let message = user.run(&revenue("prices", "", column)).message;
+        let message = report(&user.run(&revenue("prices", "", column)));
         assert_eq!(message.contains("after a grace period"), warns, "{message}");
     }
 }
@@ -142,7 +146,8 @@ fn a_refill_or_rebuild_over_a_compacted_table_is_refused() {
     let sold = |n| {
         format!(
             "CREATE OR REPLACE STREAM sold WITH (backfill = true) AS
-             SELECT s.item, p * {n} AS p FROM sales s JOIN prices t ON s.item = t.item;"
+             SELECT s.item, p * {n} AS p FROM sales s
+             JOIN prices FOR SYSTEM_TIME AS OF PROCTIME() t ON s.item = t.item;"
         )
     };
     user.run(&format!("{SALES} {PRICES} {} {}", sold(1), revenue("prices", "", "")));
@@ -163,11 +168,12 @@ fn a_refill_does_not_give_a_match_to_a_row_that_preceded_the_table() {
     let sold = |n| {
         format!(
             "CREATE OR REPLACE STREAM sold AS
-             SELECT s.item, p * {n} AS p FROM sales s LEFT JOIN prices t ON s.item = t.item;"
+             SELECT s.item, p * {n} AS p FROM sales s
+             LEFT JOIN prices FOR SYSTEM_TIME AS OF PROCTIME() t ON s.item = t.item;"
         )
     };
     user.run(&format!("{SALES} {PRICES} {}", sold(1)));
-    user.run("CREATE TABLE totals AS SELECT item, sum(p) AS n FROM sold GROUP BY item");
+    user.run("CREATE MATERIALIZED VIEW totals AS SELECT item, sum(p) AS n FROM sold GROUP BY item");
     user.write_tea("sales", "{}", 1_000);
     user.write_tea("prices", r#"{"p":1}"#, 9_000);
     user.refused(&sold(2), "before its first record");

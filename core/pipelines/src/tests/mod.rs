@@ -24,22 +24,26 @@ mod whole_commits;
 
 pub use bounds::simulated_volume;
 
-use crate::{Client, PREFIX, QueryServer, StatementResult};
+use crate::{Client, PREFIX, QueryServer};
 use serde_json::Value;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
-use wellhead_base::Code;
+use wellhead_base::lock::Mutex;
+use wellhead_base::{Code, Result};
 use wellhead_broker::ExtendedBroker;
 use wellhead_client::{
     Admin, Consumer, Event, OFFSET_BEGINNING, Producer, ProducerRecord, TopicPartition,
 };
+use wellhead_session::{Connection, Output, Parameters};
 use wellhead_streams::{Chunk, Format};
 
 type Broker = ExtendedBroker<QueryServer>;
 
 const TIMEOUT: Duration = Duration::from_secs(180);
 const ORDERS: &str = "CREATE STREAM orders (item string KEY, n int) WITH (partitions = 2);";
-const TOTALS: &str = "CREATE TABLE totals AS SELECT item, sum(n) AS n FROM orders GROUP BY item;";
+const TOTALS: &str =
+    "CREATE MATERIALIZED VIEW totals AS SELECT item, sum(n) AS n FROM orders GROUP BY item;";
 const COPIES: &str = "CREATE STREAM copies AS SELECT item, n FROM orders;";
 const SMALL: [(&str, &str); 2] =
     [("offsets.topic.num.partitions", "2"), ("transaction.state.log.num.partitions", "2")];
@@ -59,8 +63,15 @@ fn until(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-fn rows(result: &StatementResult) -> Value {
-    json_rows(result.rows.as_slice())
+/// The messages of a script, and then its warnings.
+fn report(output: &Output) -> String {
+    let warnings = output.warnings.iter().map(|warning| format!("\nWarning: {warning}"));
+    output.message.clone() + &warnings.collect::<String>()
+}
+
+/// The values of one column.
+fn column_of(rows: &Value, name: &str) -> Vec<Value> {
+    rows.as_array().unwrap().iter().map(|row| row[name].clone()).collect()
 }
 
 fn json_rows(chunks: &[Chunk]) -> Value {
@@ -73,7 +84,8 @@ fn json_rows(chunks: &[Chunk]) -> Value {
 }
 
 struct User {
-    client: Client,
+    connection: Mutex<Connection>,
+    client: Arc<Client>,
     admin: Admin,
     properties: Vec<(String, String)>,
 }
@@ -82,25 +94,49 @@ impl User {
     fn new(properties: &[(&str, &str)]) -> User {
         let properties: Vec<_> = properties.iter().map(|&(k, v)| (k.into(), v.into())).collect();
         let admin = Admin::new(properties.clone()).unwrap();
-        User { client: Client::new(&properties).unwrap(), admin, properties }
+        let connection = Connection::new(&properties, TIMEOUT).unwrap();
+        let client = connection.names().client.clone();
+        User { connection: Mutex::new(connection), client, admin, properties }
+    }
+
+    /// Runs a script on a connection of its own, so that nothing temporary outlasts it.
+    fn execute_with(&self, script: &str, parameters: &Parameters) -> Result<Output> {
+        let mut connection = self.connection.lock().duplicate();
+        connection.execute(script, parameters, &mut || true)
+    }
+
+    fn execute(&self, script: &str) -> Result<Output> {
+        self.execute_with(script, &Parameters::new())
     }
 
     #[track_caller]
-    fn run(&self, script: &str) -> StatementResult {
-        self.client.execute(script, TIMEOUT).expect(script).pop().unwrap()
+    fn run(&self, script: &str) -> Output {
+        self.execute(script).expect(script)
+    }
+
+    #[track_caller]
+    fn says(&self, script: &str, parts: &[&str]) {
+        let said = report(&self.run(script));
+        assert!(parts.iter().all(|part| said.contains(part)), "{script}: {said}");
     }
 
     #[track_caller]
     fn refused(&self, script: &str, part: &str) -> Code {
-        let e = self.client.execute(script, TIMEOUT).expect_err(script);
+        let e = self.execute(script).expect_err(script);
         assert!(e.message().contains(part), "{script}: {e}");
         e.code
+    }
+
+    /// The rows of a script's last statement.
+    #[track_caller]
+    fn select(&self, script: &str) -> Value {
+        json_rows(&self.run(script).chunks)
     }
 
     /// One column of a statement's rows.
     #[track_caller]
     fn column(&self, statement: &str, name: &str) -> Vec<Value> {
-        rows(&self.run(statement)).as_array().unwrap().iter().map(|row| row[name].clone()).collect()
+        column_of(&self.select(statement), name)
     }
 
     /// Inserts an order, and returns its item's row in `totals`.
@@ -108,12 +144,12 @@ impl User {
     fn order(&self, item: &str, n: i64) -> Value {
         self.run(&format!("INSERT INTO orders VALUES ('{item}', {n})"));
         self.client.catch_up(TIMEOUT).unwrap();
-        rows(&self.client.get("totals", &[item.into()], TIMEOUT).unwrap())[0].clone()
+        self.select(&format!("SELECT * FROM totals WHERE item = '{item}'"))[0].clone()
     }
 
     /// A row of SHOW QUERIES, or null.
     fn query(&self, name: &str) -> Value {
-        let all = rows(&self.run("SHOW QUERIES"));
+        let all = self.select("SHOW QUERIES");
         all.as_array().unwrap().iter().find(|row| row["name"] == name).cloned().unwrap_or_default()
     }
 
@@ -146,6 +182,10 @@ impl User {
         assert_eq!(producer.flush(TIMEOUT), 0);
     }
 
+    fn write(&self, topic: &str, value: &Value) {
+        self.produce(&ProducerRecord::to(topic).value(value.to_string().as_bytes()));
+    }
+
     /// Deletes all records of a topic, as retention does.
     fn expire(&self, topic: &str) {
         let found = self.admin.describe_topics(&[topic], TIMEOUT).unwrap().remove(0).partitions;
@@ -155,11 +195,11 @@ impl User {
         );
     }
 
-    /// The rows of a table, once all queries have caught up.
+    /// The rows of a table by its first column, once all queries have caught up.
     #[track_caller]
     fn table(&self, name: &str) -> Value {
         self.client.catch_up(TIMEOUT).unwrap();
-        rows(&self.client.get(name, &[], TIMEOUT).unwrap())
+        self.select(&format!("SELECT * FROM {name} ORDER BY 1"))
     }
 
     /// The committed values of a topic, sorted.

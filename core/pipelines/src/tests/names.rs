@@ -2,39 +2,12 @@
 
 use super::*;
 use serde_json::json;
-use wellhead_base::Result;
-use wellhead_session::{Connection, Parameters};
-
-impl User {
-    /// Runs a script on a new connection, in the dialect of [`User::run`]. Returns its rows and
-    /// its message.
-    pub fn read(&self, script: &str, parameters: &Value) -> Result<(Value, String)> {
-        let mut connection = Connection::new(&self.properties, TIMEOUT)?;
-        connection.execute("SET dialect = classic", &Parameters::default(), &mut || true)?;
-        let parameters = Parameters::from_json(parameters)?;
-        let output = connection.execute(script, &parameters, &mut || true)?;
-        Ok((json_rows(&output.chunks), output.message))
-    }
-
-    #[track_caller]
-    pub fn select(&self, script: &str) -> Value {
-        self.read(script, &Value::Null).expect(script).0
-    }
-
-    pub fn write(&self, topic: &str, value: &Value) {
-        let value = value.to_string();
-        self.produce(&ProducerRecord {
-            value: Some(value.as_bytes()),
-            ..ProducerRecord::to(topic)
-        });
-    }
-}
 
 #[test]
 fn a_declaration_hides_the_catalog_which_hides_a_topic() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
-    let describe = |script| user.read(script, &Value::Null).unwrap().1;
+    let describe = |script| user.run(script).message;
     user.write("t", &json!({ "a": 1, "b": 2, "c": 3 }));
     assert_eq!(user.select("SELECT * FROM T"), json!([{ "a": 1, "b": 2, "c": 3 }]));
     assert!(describe("DESCRIBE t").contains("stream t is inferred from all"));
@@ -48,13 +21,12 @@ fn a_declaration_hides_the_catalog_which_hides_a_topic() {
         json!([{ "c": 3 }])
     );
     assert!(describe("CREATE TEMPORARY STREAM t (c int); DESCRIBE t").contains("declared"));
-    let hidden = user.read("CREATE TEMPORARY STREAM t (b float); SELECT * FROM v", &Value::Null);
-    assert!(hidden.unwrap_err().message().contains("your own t hides"));
+    user.refused("CREATE TEMPORARY STREAM t (b float); SELECT * FROM v", "your own t hides");
 
     user.run(&format!("{ORDERS} {TOTALS}"));
     user.order("tea", 1);
     user.order("tea", 2);
-    user.run("DROP TABLE totals");
+    user.run("DROP TABLE totals KEEP TOPIC");
     assert_eq!(user.select("SELECT item, n FROM totals"), json!([{ "item": "tea", "n": 3 }]));
     assert!(describe("DESCRIBE totals").contains("table totals is stored with the topic"));
 }
@@ -85,6 +57,8 @@ fn parameters_stay_values() {
     let (_broker, user) = open(directory.path(), &[]);
     let text = "it's \\'; -- ? $1\n''é";
     user.write("t", &json!({ "n": 5, "s": text }));
+    let execute =
+        |script: &str, values| user.execute_with(script, &Parameters::from_json(&values)?);
     for (expression, parameters, expected) in [
         ("s = ?", json!([text]), json!(true)),
         ("n-?", json!([-1]), json!(6)),
@@ -98,8 +72,9 @@ fn parameters_stay_values() {
         ("n * ?", json!([{ "decimal": "0.10" }]), json!(0.5)),
         ("day(? + ?)", json!([{ "date": "2024-03-30" }, { "interval": "1 day" }]), json!(31)),
     ] {
-        let found = user.read(&format!("SELECT {expression} AS x FROM t"), &parameters);
-        assert_eq!(found.expect(expression).0, json!([{ "x": expected }]), "{expression}");
+        let found =
+            execute(&format!("SELECT {expression} AS x FROM t"), parameters).expect(expression);
+        assert_eq!(json_rows(&found.chunks), json!([{ "x": expected }]), "{expression}");
     }
     for (script, parameters, error) in [
         ("SELECT * FROM ?", json!(["t"]), "cannot be a name or a file (line 1, column 15)"),
@@ -112,17 +87,7 @@ fn parameters_stay_values() {
         ("SELECT ? FROM t", json!([{ "int": "1 OR 1" }]), "not a valid int"),
         ("SELECT ? AS a, nope FROM t", json!([text]), "(line 1, column 16"),
     ] {
-        let found = user.read(script, &parameters).expect_err(script);
+        let found = execute(script, parameters).expect_err(script);
         assert!(found.message().contains(error), "{script}: {found}");
     }
-}
-
-#[test]
-fn a_stored_query_keeps_its_rule_version() {
-    let directory = tempfile::tempdir().unwrap();
-    let (_broker, user) = open(directory.path(), &[]);
-    user.run(&format!("{ORDERS} {TOTALS}"));
-    user.run("CREATE TABLE best AS SELECT * FROM totals WHERE n = (SELECT max(n) FROM totals)");
-    assert!(user.run("EXPLAIN totals").message.contains("Rule version: 1"));
-    assert!(user.run("EXPLAIN best").message.contains("Rule version: 2"));
 }

@@ -22,7 +22,8 @@ fn anonymous(broker: &Broker, listener: usize) -> User {
 #[test]
 fn the_queries_of_an_open_node_keep_running_once_it_is_secured() {
     const LARGE: &str = "CREATE STREAM IF NOT EXISTS large (item string KEY, n int) WITH \
-                         (partitions = 1); INSERT INTO large SELECT * FROM orders WHERE n > 9";
+                         (partitions = 1); CREATE OR REPLACE QUERY fill AS \
+                         INSERT INTO large SELECT * FROM orders WHERE n > 9";
     let directory = tempfile::tempdir().unwrap();
     let (broker, root) = open(directory.path(), &[("listeners", "127.0.0.1:0")]);
     anonymous(&broker, 0).run(&[ORDERS, TOTALS, LARGE].concat());

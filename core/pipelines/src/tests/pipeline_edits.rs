@@ -69,7 +69,7 @@ fn simulate(seed: u64) {
             if has_expired && at < 2 {
                 user.refused(&pipeline(&edited), "no longer has all of the offsets");
             } else {
-                let said = user.run(&pipeline(&edited)).message;
+                let said = report(&user.run(&pipeline(&edited)));
                 assert!(!said.contains("Warning"), "seed {seed}: {said}");
                 chosen = edited;
             }
@@ -125,7 +125,7 @@ fn a_new_aggregate_keeps_the_totals_beside_and_below_it() {
     );
 
     // A new reader of the stream starts from what is left, like any new query.
-    let count = "CREATE TABLE counted AS SELECT count(*) AS n FROM transfers;";
+    let count = "CREATE MATERIALIZED VIEW counted AS SELECT count(*) AS n FROM transfers;";
     let warning = "counted has only the records that its sources still have";
     user.says(&bank("", &[count, &statements.concat()]), &[warning, "credits: kept"]);
     assert_eq!((user.table("balances"), user.table("counted")), (expected, json!([{"n": 1}])));
@@ -141,7 +141,7 @@ fn a_new_aggregate_of_a_single_query_keeps_its_other_columns() {
     user.expire("orders");
 
     user.says(
-        "CREATE OR REPLACE TABLE totals WITH (backfill = false) AS SELECT item, \
+        "CREATE OR REPLACE MATERIALIZED VIEW totals WITH (backfill = false) AS SELECT item, \
          count(DISTINCT n) AS kinds, sum(n) AS n, max(n) AS largest FROM orders GROUP BY item",
         &["totals: migrated", "new rows only"],
     );
@@ -156,20 +156,22 @@ fn a_new_aggregate_of_a_single_query_keeps_its_other_columns() {
 fn an_edit_says_which_earlier_rows_it_cannot_compute() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
-    let days = "CREATE TABLE days AS SELECT g, window_start, count(*) AS n FROM hits \
+    let days = "CREATE MATERIALIZED VIEW days AS SELECT g, window_start, count(*) AS n FROM hits \
                 GROUP BY g, TUMBLE('1 day') EMIT FINAL;";
     user.run("CREATE STREAM hits (g string, at timestamp) WITH (partitions = 1, timestamp = 'at')");
     user.run(&bank("", &[days]));
     user.run("INSERT INTO hits VALUES ('a', '2024-01-01'), ('a', '2024-01-05')");
     assert_eq!(user.table("days")[0]["n"], 1);
 
-    let busy = |more| format!("CREATE TABLE busy AS SELECT g, window_start, n {more} FROM days;");
+    let busy = |more| {
+        format!("CREATE MATERIALIZED VIEW busy AS SELECT g, window_start, n {more} FROM days;")
+    };
     user.says(&bank("", &[days, &busy("")]), &["its state does not have all rows of busy"]);
     assert_eq!(user.table("busy")[0]["n"], 1);
     user.expire("hits");
     user.refused(&bank("", &[days, &busy(", n * 2 AS m")]), "no longer has all of the offsets");
 
-    let sums = "CREATE TABLE sums AS SELECT g, sum(n) AS n FROM days GROUP BY g;";
+    let sums = "CREATE MATERIALIZED VIEW sums AS SELECT g, sum(n) AS n FROM days GROUP BY g;";
     user.refused(&bank("", &[days, &busy(""), sums]), "would also compute busy again");
     let copy = |kind| format!("CREATE {kind} copy AS SELECT g FROM hits;");
     user.refused(&bank("", &[days, &copy("MATERIALIZED VIEW")]), "copy only appends");
@@ -183,7 +185,7 @@ fn an_edit_says_which_earlier_rows_it_cannot_compute() {
 fn a_declined_backfill_can_follow_and_a_partial_one_leaves_the_results_in_agreement() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
-    let total = "CREATE TABLE total AS SELECT sum(n) AS n FROM credits;";
+    let total = "CREATE MATERIALIZED VIEW total AS SELECT sum(n) AS n FROM credits;";
     user.run(&[TRANSFERS, &bank("", &[CREDITS, total])].concat());
     user.run("INSERT INTO transfers VALUES (1, 2, 1), (1, 2, 3), (2, 1, 2)");
     assert_eq!(user.table("total"), json!([{"n": 6}]));
@@ -213,12 +215,12 @@ fn a_dry_run_says_that_a_webhook_will_post_earlier_rows() {
     let (_broker, user) = open(directory.path(), &properties);
     let alerts = |columns, limit| {
         let query = format!("SELECT {columns} FROM credits WHERE n > {limit}");
-        bank("", &[CREDITS, &format!("CREATE TABLE alerts AS {query};")])
+        bank("", &[CREDITS, &format!("CREATE MATERIALIZED VIEW alerts AS {query};")])
     };
     let sink = "CREATE SINK paging FROM alerts WITH (connection = 'pager', from = 'earliest')";
     user.run(&[TRANSFERS, &alerts("id, n", 9), sink].concat());
 
-    let posts = |script| user.run(&format!("EXPLAIN {script}")).message.contains("it posts the");
+    let posts = |script| report(&user.run(&format!("EXPLAIN {script}"))).contains("it posts the");
     assert!(posts(alerts("id, n", 5)));
     assert!(!posts(alerts("id, n, n * 2 AS twice", 9)));
 }

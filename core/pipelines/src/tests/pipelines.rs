@@ -5,13 +5,14 @@ use serde_json::json;
 
 pub const TRANSFERS: &str =
     "CREATE STREAM transfers (payer int, payee int, amount int) WITH (partitions = 2);";
-pub const CREDITS: &str =
-    "CREATE TABLE credits AS SELECT payee AS id, sum(amount) AS n FROM transfers GROUP BY payee;";
-pub const DEBITS: &str =
-    "CREATE TABLE debits AS SELECT payer AS id, sum(amount) AS n FROM transfers GROUP BY payer;";
-pub const BALANCES: &str = "CREATE TABLE balances AS \
+pub const CREDITS: &str = "CREATE MATERIALIZED VIEW credits AS \
+    SELECT payee AS id, sum(amount) AS n FROM transfers GROUP BY payee;";
+pub const DEBITS: &str = "CREATE MATERIALIZED VIEW debits AS \
+    SELECT payer AS id, sum(amount) AS n FROM transfers GROUP BY payer;";
+pub const BALANCES: &str = "CREATE MATERIALIZED VIEW balances AS \
     SELECT c.id, c.n - d.n AS balance FROM credits c JOIN debits d ON c.id = d.id;";
-pub const BOOKS: &str = "CREATE TABLE books AS SELECT sum(balance) AS total FROM balances;";
+pub const BOOKS: &str =
+    "CREATE MATERIALIZED VIEW books AS SELECT sum(balance) AS total FROM balances;";
 const LOOKUP: &str = "CREATE STREAM paid AS SELECT payer, c.n FROM transfers \
     JOIN credits FOR SYSTEM_TIME AS OF PROCTIME() c ON payer = c.id;";
 
@@ -25,7 +26,7 @@ fn a_pipeline_is_one_query_whose_tables_emit_net_changes() {
     let (broker, user) = open(directory.path(), &[]);
     let script = bank("", &[CREDITS, DEBITS, BALANCES, BOOKS]);
     user.says(&[TRANSFERS, &script].concat(), &["Created pipeline bank"]);
-    user.run("CREATE TABLE rich AS SELECT id, balance FROM balances WHERE balance > 0");
+    user.run("CREATE MATERIALIZED VIEW rich AS SELECT id, balance FROM balances WHERE balance > 0");
     for values in ["(1, 1, 9), (2, 2, 9)", "(1, 1, 7)", "(1, 2, 3)"] {
         user.run(&format!("INSERT INTO transfers VALUES {values}"));
         user.client.catch_up(TIMEOUT).unwrap();
@@ -67,9 +68,10 @@ fn only_its_pipeline_changes_a_member() {
     for statement in [CREDITS, &replace, "DROP TABLE credits", "PAUSE credits"] {
         user.refused(statement, "credits belongs to the pipeline bank");
     }
-    user.refused("INSERT INTO large SELECT * FROM transfers", "only the pipeline bank can write");
+    let insert = "CREATE QUERY q AS INSERT INTO large SELECT * FROM transfers";
+    user.refused(insert, "only the pipeline bank can write");
     user.refused("DROP STREAM transfers", "uses transfers");
-    user.refused("DESCRIBE bank", "use EXPLAIN bank");
+    user.refused("DESCRIBE bank", "no stream or table bank");
     user.refused(&bank("", &[BOOKS]).replace("bank", "debits"), "exists: use another name");
     user.refused("TERMINATE bank", "bank is a pipeline: DROP PIPELINE bank");
 
@@ -111,8 +113,11 @@ fn a_diamond_of_separate_queries_names_the_pipeline() {
     // One query commits both inputs together.
     let renamed = |text: &str| text.replace("credits", "ins").replace("debits", "outs");
     user.run(&renamed(&bank("", &[CREDITS, DEBITS])));
-    let said = user.run(&renamed(BALANCES).replace("balances", "net")).message;
-    assert!(said.starts_with("Created table net") && !said.contains("Warning"), "{said}");
+    let said = report(&user.run(&renamed(BALANCES).replace("balances", "net")));
+    assert!(
+        said.starts_with("Created materialized view net") && !said.contains("Warning"),
+        "{said}"
+    );
 }
 
 #[test]
@@ -127,7 +132,7 @@ fn a_pipeline_owns_the_topic_of_a_removed_statement_and_not_its_name() {
 
     user.run("CREATE STREAM debits (n int); DROP STREAM debits DELETE TOPIC");
     user.run("CREATE STREAM debits (n int) WITH (partitions = 1); INSERT INTO debits VALUES (7)");
-    user.run("DROP STREAM debits");
+    user.run("DROP STREAM debits KEEP TOPIC");
     user.refused(&all, "the topic debits has records");
     user.run("DROP PIPELINE bank DELETE TOPIC");
     until("the clean-up", || user.query_resources().is_empty());

@@ -2,7 +2,6 @@
 
 use super::*;
 use serde_json::json;
-use wellhead_base::Result;
 use wellhead_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
 use wellhead_streams::build::Builder;
 use wellhead_streams::ops::Functions;

@@ -1,67 +1,130 @@
-//! Pull queries.
+//! Pull queries, by which a connection looks up a key.
 
 use super::*;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::json;
 use wellhead_client::admin::NewTopic;
+use wellhead_session::stored::protocol::{self, ClientRequest, Condition, FoundRows, Lookup};
+use wellhead_streams::Schema;
+use wellhead_streams::state::rows::{Layout, decode};
+
+fn lookup(table: &str, key: &[(&str, Value)]) -> Lookup {
+    let condition = |(column, value): &(&str, Value)| Condition {
+        column: (*column).to_owned(),
+        operator: "=".to_owned(),
+        value: value.clone(),
+    };
+    let conditions = key.iter().map(condition).collect();
+    Lookup { table: table.to_owned(), conditions, fresh: true, ..Lookup::default() }
+}
+
+/// These send the request themselves. A connection would hide its failure behind a scan.
+impl User {
+    /// The rows whose key begins with these values, sorted by key, and the warning.
+    pub(super) fn pull(&self, table: &str, key: &[(&str, Value)]) -> Result<(Value, String)> {
+        self.send_lookup(lookup(table, key))
+    }
+
+    #[track_caller]
+    pub(super) fn refused_pull(&self, table: &str, key: &[(&str, Value)], part: &str) -> Code {
+        let e = self.pull(table, key).expect_err(table);
+        assert!(e.message().contains(part), "{table}: {e}");
+        e.code
+    }
+
+    fn send_lookup(&self, lookup: Lookup) -> Result<(Value, String)> {
+        let (request, mut response) =
+            (protocol::encode(&ClientRequest::Lookup(lookup)), Ok(vec![]));
+        until("the table", || {
+            response = self.admin.extension_request(&request, TIMEOUT);
+            !response.as_ref().is_err_and(|e| e.code == Code::COORDINATOR_LOAD_IN_PROGRESS)
+        });
+
+        let FoundRows { fields, rows, warning, .. } = protocol::decode(&response?)?;
+        let rows: Vec<_> = rows.iter().map(|row| BASE64_STANDARD.decode(row).unwrap()).collect();
+        let types: Vec<_> = fields.iter().map(|field| field.ty.clone()).collect();
+        let columns = decode(&types, rows.iter().map(|row| Some(&row[..])), Layout::Plain)?;
+        let chunk = Chunk::new(Schema::new(fields, 0)?, columns, vec![0; rows.len()]);
+        Ok((json_rows(&[chunk]), warning))
+    }
+}
 
 #[test]
-fn conditions_select_a_key_a_prefix_or_a_range() {
+fn equalities_select_a_key_or_a_prefix_and_other_conditions_need_a_scan() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
     user.run(
         "CREATE TABLE t (k string KEY, w int KEY, v int) WITH (partitions = 2);
-         INSERT INTO t VALUES ('a', NULL, 0), ('a', -1, 1), ('a', 2, 9), ('a', 2, 2), ('a', 3, 3),
-             ('ab', 1, 4), ('b', 1, 5), ('a', 1, 6);
-         INSERT INTO t (k, w) VALUES ('a', 1)",
+         INSERT INTO t VALUES ('a', -1, 1), ('a', 2, 9), ('a', 3, 3), ('ab', 1, 4), ('b', 1, 5),
+             ('a', 1, 6);
+         UPDATE t SET v = 2 WHERE v = 9; DELETE FROM t WHERE v = 6",
     );
+    let [a, b] = ["a", "b"].map(|k| ("k", json!(k)));
+    let w = |w: i64| ("w", json!(w));
+    for (key, expected) in [
+        (vec![a.clone()], &[1, 2, 3][..]),
+        (vec![w(-1), a.clone()], &[1]),
+        (vec![a.clone(), w(1)], &[]),
+        (vec![b.clone()], &[5]),
+    ] {
+        assert_eq!(column_of(&user.pull("t", &key).unwrap().0, "v"), expected, "{key:?}");
+    }
+    for key in [vec![w(1)], vec![a.clone(), ("v", json!(1))], vec![a, b]] {
+        assert_eq!(user.refused_pull("t", &key, "leading columns"), Code::NOT_IMPLEMENTED);
+    }
+
     for (clauses, expected) in [
-        ("", &[0, 1, 2, 3, 4, 5][..]),
-        ("WHERE k = 'a'", &[0, 1, 2, 3]),
-        ("WHERE w = -1 AND 'a' = K", &[1]),
-        ("WHERE k = 'a' AND w = 1", &[]),
-        ("WHERE k = 'a' AND w < 3", &[1, 2]),
-        ("WHERE k = 'a' AND 2 < w", &[3]),
-        ("WHERE k = 'a' AND w BETWEEN -1 AND 3 LIMIT 2", &[1, 2]),
-        ("WHERE k > 'a' AND k <= 'ab'", &[4]),
-        ("WHERE k = 'a' AND k = 'b'", &[]),
-        ("WHERE k = NULL", &[]),
+        ("k = 'a' LIMIT 2", &[1, 2][..]),
+        ("w = -1 AND 'a' = K", &[1]),
+        ("k = 'a' AND k = 'b'", &[]),
+        ("k = NULL", &[]),
+        ("k = 'a' AND v = 1", &[1]),
+        ("k = 'a' AND w = 2.0", &[2]),
+        ("k = 'a' AND 2 < w", &[3]),
+        ("k > 'a' AND w = 1 ORDER BY v", &[4, 5]),
     ] {
-        assert_eq!(user.column(&format!("SELECT v FROM t {clauses}"), "v"), expected, "{clauses}");
+        let select = format!("SELECT v FROM t WHERE {clauses}");
+        assert_eq!(user.column(&select, "v"), expected, "{clauses}");
     }
-    for other in [
-        "SELECT v FROM t WHERE w = 1",
-        "SELECT v FROM t WHERE k > 'a' AND w = 1",
-        "SELECT v FROM t WHERE k = 'a' AND v = 1",
-        "SELECT v FROM t WHERE k = 'a' AND w < 2.5",
-        "SELECT v FROM t WHERE k = 'a' OR k = 'b'",
-        "SELECT DISTINCT k FROM t",
-        "SELECT v FROM t ORDER BY v DESC LIMIT 1",
-        "SELECT v FROM t EMIT CHANGES",
-    ] {
-        assert_eq!(user.refused(other, "wellhead sql --server"), Code::NOT_IMPLEMENTED);
+}
+
+/// Ignoring a part of such a request would return wrong rows.
+#[test]
+fn a_range_or_a_list_of_values_from_an_earlier_client_is_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run("CREATE TABLE t (k int KEY, v int)");
+    let mut range = lookup("t", &[("k", json!(1))]);
+    range.conditions[0].operator = "<".to_owned();
+    for request in [range, Lookup { key: vec![json!(1)], ..lookup("t", &[]) }] {
+        let e = user.send_lookup(request).unwrap_err();
+        assert!(e.message().contains("takes only equalities"), "{e}");
     }
-    let get = |key: &[Value]| user.client.get("t", key, TIMEOUT).map(|found| rows(&found));
-    assert_eq!(get(&["b".into()]).unwrap(), json!([{"k": "b", "w": 1, "v": 5}]));
-    assert_eq!(get(&[1.into()]).unwrap_err().code, Code::INVALID_ARG);
-    assert_eq!(get(&["b".into(), 1.into(), 1.into()]).unwrap_err().code, Code::INVALID_ARG);
 }
 
 #[test]
-fn windowed_and_keyless_tables_can_be_looked_up_while_paused() {
+fn windowed_and_keyless_tables_are_looked_up_with_a_warning_while_paused() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
     user.run(
         "CREATE STREAM s (k string, at timestamp) WITH (partitions = 1, timestamp = 'at');
-         CREATE TABLE days AS SELECT k, count(*) AS n FROM s GROUP BY k, TUMBLE(at, '1 day');
-         CREATE TABLE overall AS SELECT sum(n) AS n FROM days;
+         CREATE MATERIALIZED VIEW days AS SELECT k, count(*) AS n FROM s
+         GROUP BY k, TUMBLE(at, '1 day');
+         CREATE MATERIALIZED VIEW overall AS SELECT sum(n) AS n FROM days;
          INSERT INTO s VALUES ('a', '2024-01-01'), ('a', '2024-01-02'), ('a', '2024-01-02')",
     );
     user.client.catch_up(TIMEOUT).unwrap();
     user.run("PAUSE days");
-    assert_eq!(user.column("SELECT * FROM days WHERE k = 'a'", "n"), [1, 2]);
-    let second = "SELECT n FROM days WHERE k = 'a' AND window_start = '2024-01-02'";
-    assert_eq!(user.column(second, "n"), [2]);
-    assert_eq!(user.column("SELECT * FROM overall", "n"), [3]);
+    let counts = |table, key: &[_]| {
+        let (rows, warning) = user.pull(table, key).unwrap();
+        assert!(warning.contains("days is paused"), "{warning}");
+        column_of(&rows, "n")
+    };
+    let key = [("k", json!("a")), ("window_start", json!("2024-01-02"))];
+    assert_eq!(counts("days", &key[..1]), [1, 2]);
+    assert_eq!(counts("days", &key), [2]);
+    assert_eq!(counts("overall", &[]), [3]);
+    user.refused("SELECT * FROM days WHERE k = 'a'", "days is paused");
 }
 
 #[test]
@@ -69,7 +132,7 @@ fn a_view_has_committed_rows_only_and_follows_changes_of_its_topic() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
     user.run("CREATE TABLE t (k string KEY, v int) WITH (partitions = 1)");
-    let fresh = || Client::from_admin(user.admin.clone()).get("t", &["a".into()], TIMEOUT).unwrap();
+    let fresh = || user.pull("t", &[("k", json!("a"))]).unwrap();
     let record = |partition, timestamp_ms, value: &'static str| ProducerRecord {
         partition,
         timestamp_ms,
@@ -81,27 +144,27 @@ fn a_view_has_committed_rows_only_and_follows_changes_of_its_topic() {
     producer.init_transactions(TIMEOUT).unwrap();
     producer.begin_transaction().unwrap();
     producer.send(&record(0, 11, r#"{"v":2}"#)).unwrap();
-    assert_eq!((producer.flush(TIMEOUT), &rows(&fresh())[0]["v"]), (0, &json!(1)));
+    assert_eq!((producer.flush(TIMEOUT), &fresh().0[0]["v"]), (0, &json!(1)));
     producer.abort_transaction(TIMEOUT).unwrap();
     user.produce(&record(0, 12, "oops"));
-    until("a warning", || fresh().message.contains("1 unreadable record"));
-    assert_eq!(rows(&fresh())[0]["v"], 1);
+    until("a warning", || fresh().1.contains("1 unreadable record"));
+    assert_eq!(fresh().0[0]["v"], 1);
 
     user.admin.create_partitions(&[("t", 2, vec![])], TIMEOUT, false).unwrap();
     user.produce(&record(1, 20, r#"{"v":3}"#));
-    assert_eq!(rows(&fresh())[0]["v"], 3);
+    assert_eq!(fresh().0[0]["v"], 3);
     user.produce(&record(0, 15, r#"{"v":4}"#));
-    assert_eq!(rows(&fresh())[0]["v"], 3);
+    assert_eq!(fresh().0[0]["v"], 3);
 
     user.admin.delete_topics(&["t"], TIMEOUT).unwrap();
     let topic =
         NewTopic { name: "t".into(), partitions: 2, replication: -1, ..NewTopic::default() };
     user.admin.create_topics(&[topic], TIMEOUT, false).unwrap();
-    assert_eq!(rows(&fresh()), json!([]));
+    assert_eq!(fresh().0, json!([]));
     user.produce(&record(0, 1, r#"{"v":5}"#));
-    assert_eq!(rows(&fresh())[0]["v"], 5);
+    assert_eq!(fresh().0[0]["v"], 5);
     user.admin.delete_records(&[TopicPartition::new("t", 0).at(1)], TIMEOUT).unwrap();
-    assert_eq!(rows(&fresh()), json!([]));
+    assert_eq!(fresh().0, json!([]));
 }
 
 #[test]
@@ -111,7 +174,7 @@ fn an_inserted_empty_key_stays_in_one_partition() {
     user.run("CREATE TABLE t (k string KEY, v int) WITH (partitions = 4, timestamp = 'v')");
     // Between partitions, the row with the latest timestamp would win.
     for v in (1..=6).rev() {
-        user.run(&format!("INSERT INTO t VALUES ('', {v})"));
+        user.run(&format!("INSERT INTO t VALUES ('', {v}) ON CONFLICT (k) DO UPDATE SET v = {v}"));
     }
-    assert_eq!(user.column("SELECT v FROM t", "v"), [1]);
+    assert_eq!(user.column("SELECT v FROM t WHERE k = ''", "v"), [1]);
 }

@@ -3,7 +3,6 @@
 use super::*;
 use crate::catalog::{Catalog, DesiredState, Object, Record, object_record, to_json};
 use crate::edit::impact::checked_plan;
-use wellhead_base::Result;
 use wellhead_broker::extension::{Caller, Extension, Host};
 
 /// Appends the request's records and returns the catalog, on a node that runs no queries.
@@ -162,8 +161,8 @@ fn a_dormant_query_wakes_for_records_and_for_a_deleted_source() {
 fn a_query_keeps_its_optimizer_version_and_a_new_one_gets_the_newest() {
     let create = |name: &str, more: &str| {
         format!(
-            "CREATE OR REPLACE TABLE {name} AS SELECT city, last(n) AS n {more}
-             FROM o JOIN c ON cid = id GROUP BY city"
+            "CREATE OR REPLACE MATERIALIZED VIEW {name} AS SELECT city, last(n) AS n {more}
+             FROM o JOIN c FOR SYSTEM_TIME AS OF PROCTIME() ON cid = id GROUP BY city"
         )
     };
     let directory = tempfile::tempdir().unwrap();

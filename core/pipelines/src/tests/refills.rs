@@ -11,21 +11,22 @@ fn a_table_below_an_edited_insert_equals_a_fresh_run() {
     let script = |factor| {
         format!(
             "CREATE OR REPLACE STREAM s (item string KEY, n int) WITH (partitions = 1);
-             INSERT INTO s SELECT item, n * {factor} AS n FROM orders;
+             CREATE OR REPLACE QUERY scaled AS
+               INSERT INTO s SELECT item, n * {factor} AS n FROM orders;
              CREATE OR REPLACE QUERY q WITH (dead_letter_topic = 'bad') AS
                INSERT INTO s SELECT * FROM orders;"
         )
     };
     user.run(&[ORDERS, &script(10), &TOTALS.replace("orders", "s")].concat());
     assert_eq!(user.order("tea", 1)["n"], 11);
-    user.says(&script(100), &["insert_s_1: rebuilt", "q: rebuilt", "totals: rebuilt"]);
+    user.says(&script(100), &["scaled: rebuilt", "q: rebuilt", "totals: rebuilt"]);
     assert_eq!(user.order("tea", 2)["n"], 303);
 
     user.run("INSERT INTO s VALUES ('tea', 1000)");
-    user.refused(&script(10), "QUERY insert_s_1 WITH (backfill = false)");
+    user.refused(&script(10), "QUERY scaled WITH (backfill = false)");
     let named = |backfill| {
         format!(
-            "CREATE OR REPLACE QUERY insert_s_1 WITH (backfill = {backfill}) AS
+            "CREATE OR REPLACE QUERY scaled WITH (backfill = {backfill}) AS
              INSERT INTO s SELECT item, n * 10 AS n FROM orders"
         )
     };
@@ -59,11 +60,11 @@ fn a_table_with_a_new_key_is_written_again() {
     let (_broker, user) = open(directory.path(), &[]);
     let top = |with, limit| {
         format!(
-            "CREATE OR REPLACE TABLE top {with} AS
+            "CREATE OR REPLACE MATERIALIZED VIEW top {with} AS
              SELECT item, n FROM orders ORDER BY n DESC LIMIT {limit};"
         )
     };
-    let total = "CREATE TABLE total AS SELECT sum(n) AS n FROM top;";
+    let total = "CREATE MATERIALIZED VIEW total AS SELECT sum(n) AS n FROM top;";
     user.run(&[ORDERS, &top("", 2), total].concat());
     user.run("INSERT INTO orders VALUES ('tea', 1), ('cake', 2), ('pie', 4)");
     user.refused(&top("WITH (backfill = false)", 1), "cannot change the key of top");
@@ -95,8 +96,9 @@ fn a_later_reader_of_a_renamed_column_gets_its_values_or_is_refused() {
     user.refused(&rename("w"), "may be from another producer");
     let declined = rename("w").replace("copies AS", "copies WITH (backfill = false) AS");
     user.says(&declined, &["new rows only"]);
-    let reader =
-        |with, value| format!("EXPLAIN CREATE TABLE t {with} AS SELECT {value} FROM copies");
+    let reader = |with, value| {
+        format!("EXPLAIN CREATE MATERIALIZED VIEW t {with} AS SELECT {value} FROM copies")
+    };
     user.refused(&reader("", "sum(w)"), "w was renamed");
     user.refused(&reader("", "count(*) FILTER (WHERE w > 0)"), "copies WITH (backfill = true)");
     user.run(&reader("", "count(*)"));

@@ -50,13 +50,13 @@ fn a_later_topic_takes_its_name_back() {
     root.refused(declare, "belongs to another user");
 
     root.write("salaries", &json!({ "who": "real" }));
-    let (found, warnings) = root.read("SELECT * FROM salaries", &Value::Null).unwrap();
-    assert_eq!(found, json!([{ "who": "real" }]));
-    assert!(warnings.contains("reads the topic salaries"), "{warnings}");
+    let found = root.run("SELECT * FROM salaries");
+    assert_eq!(json_rows(&found.chunks), json!([{ "who": "real" }]));
+    assert!(report(&found).contains("reads the topic salaries"), "{found:?}");
+    root.refused_pull("salaries", &[], "belongs to another user");
     for (statement, error) in [
         (declare, "belongs to another user"),
         ("CREATE OR REPLACE STREAM salaries (who string)", "belongs to another user"),
-        ("SELECT * FROM salaries", "belongs to another user"),
         ("INSERT INTO salaries VALUES ('private')", "no stream or table salaries"),
         ("CREATE STREAM copy AS SELECT * FROM salaries", "the name salaries is taken"),
     ] {

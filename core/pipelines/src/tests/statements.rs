@@ -11,14 +11,15 @@ use wellhead_sql::parse::SimpleSelect;
 fn a_replacement_keeps_offsets_and_rebuilds_state_and_a_drop_cleans_up() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
-    assert_eq!(user.run(&[ORDERS, COPIES, TOTALS].concat()).message, "Created table totals");
+    user.run(&[ORDERS, COPIES].concat());
+    assert_eq!(user.run(TOTALS).message, "Created materialized view totals");
     assert_eq!(user.order("tea", 2), json!({"item": "tea", "n": 2}));
     assert_eq!(user.column("SHOW STREAMS", "name"), ["copies", "orders"]);
-    assert_eq!(user.column("DESCRIBE totals", "type"), ["string KEY", "int"]);
+    assert_eq!(user.column("DESCRIBE totals", "type"), ["text PRIMARY KEY", "bigint"]);
     let plan = user.run("EXPLAIN TOTALS").message;
     assert!(plan.contains("State: running") && plan.contains("aggregate by item"), "{plan}");
 
-    let replace = "CREATE OR REPLACE TABLE totals AS \
+    let replace = "CREATE OR REPLACE MATERIALIZED VIEW totals AS \
                    SELECT item, sum(n) AS n, count(*) AS c FROM orders GROUP BY item";
     assert!(user.run(&format!("EXPLAIN {replace}")).message.contains("totals: rebuilt"));
     assert_eq!(user.column("DESCRIBE totals", "column"), ["item", "n"]);
@@ -29,7 +30,7 @@ fn a_replacement_keeps_offsets_and_rebuilds_state_and_a_drop_cleans_up() {
     assert!(user.values("copies")[1].contains("30"));
     assert_eq!(user.run(replace).message, "totals is unchanged");
 
-    user.run("DROP TABLE totals DELETE TOPIC; DROP STREAM copies");
+    user.run("DROP TABLE totals DELETE TOPIC; DROP STREAM copies KEEP TOPIC");
     assert_eq!(user.query_resources(), [""; 0]);
     let local = directory.path().join("stored-queries");
     until("the local state to be deleted", || local.read_dir().unwrap().count() == 0);
@@ -42,16 +43,17 @@ fn a_replacement_keeps_offsets_and_rebuilds_state_and_a_drop_cleans_up() {
 fn a_refused_statement_changes_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[("wellhead.queries.enable", "false")]);
-    user.refused("SHOW QUERIES; CREATE STREAM s (n int)", "WITH (partitions = 1) creates it");
+    user.refused(&format!("SHOW QUERIES; {COPIES}"), "no stream or table orders");
     user.refused(&format!("{ORDERS} PAUSE"), "expected the name");
     assert_eq!(user.topics(), [""; 0]);
 
-    let insert = "INSERT INTO copies SELECT * FROM orders WHERE n > 1";
+    let insert =
+        "CREATE QUERY IF NOT EXISTS large AS INSERT INTO copies SELECT * FROM orders WHERE n > 1";
     let created = user.run(&[ORDERS, TOTALS, COPIES, insert].concat()).message;
     assert!(created.contains("pending: no node with wellhead.queries.enable"), "{created}");
     let everything = || (user.values("__wellhead_catalog"), user.topics());
     let before = everything();
-    assert_eq!(user.run(insert).message, "insert_copies_1 already exists");
+    assert_eq!(user.run(insert).message, "large already exists");
     user.run("CREATE STREAM IF NOT EXISTS ORDERS (x int); DROP SINK IF EXISTS s");
     let with = |options| format!("CREATE STREAM s WITH ({options}) AS SELECT * FROM orders");
     for (statement, error) in [
@@ -60,8 +62,8 @@ fn a_refused_statement_changes_nothing() {
         ("PAUSE total", "did you mean totals?"),
         ("PAUSE orders", "has no query"),
         ("TERMINATE totals", "DROP TABLE totals"),
-        ("DROP STREAM copies", "TERMINATE insert_copies_1 first"),
-        ("INSERT INTO orders SELECT * FROM copies", "its own output"),
+        ("DROP STREAM copies", "TERMINATE large first"),
+        ("CREATE QUERY q AS INSERT INTO orders SELECT * FROM copies", "its own output"),
         ("CREATE OR REPLACE STREAM orders (item string KEY, m int)", "cannot remove n"),
         ("CREATE OR REPLACE STREAM orders (item string KEY, n string)", "type of the column n"),
         ("CREATE OR REPLACE STREAM totals AS SELECT * FROM orders", "a table into a stream"),
@@ -76,7 +78,7 @@ fn a_refused_statement_changes_nothing() {
         user.refused(statement, error);
     }
     assert_eq!(everything(), before);
-    user.run("TERMINATE insert_copies_1; DROP STREAM copies");
+    user.run("TERMINATE large; DROP STREAM copies");
     assert_eq!(user.column("SHOW QUERIES", "name"), ["totals"]);
 }
 
@@ -89,13 +91,26 @@ fn views_and_computed_columns_are_stored() {
          CREATE VIEW large AS SELECT item, twice FROM orders WHERE n > 1",
     );
     user.refused("DROP TABLE orders", "DROP VIEW large first");
-    user.run("CREATE TABLE totals AS SELECT item, twice AS n FROM large");
+    user.run("CREATE MATERIALIZED VIEW totals AS SELECT item, twice AS n FROM large");
     assert_eq!(user.column("DESCRIBE large", "column"), ["item", "twice"]);
-    assert_eq!((user.order("tea", 2)["n"].take(), user.order("tea", 1)), (json!(4), Value::Null));
-    user.refused("SELECT * FROM orders", "has computed columns");
+    assert_eq!(user.order("tea", 2)["n"], 4);
+    user.run("UPDATE orders SET n = 1");
+    assert_eq!(user.table("totals"), json!([]));
+    user.refused_pull("orders", &[], "has computed columns");
+    assert_eq!(user.column("SELECT * FROM orders WHERE item = 'tea'", "twice"), [2]);
     user.refused("CREATE OR REPLACE VIEW large AS SELECT item FROM orders", "totals uses it");
     user.refused("DROP VIEW large", "DROP TABLE totals first");
     user.run("DROP TABLE totals; DROP VIEW large");
+}
+
+fn execute_request(text: &str, request_id: u64) -> Value {
+    json!({"execute": {"text": text, "files": {}, "request_id": request_id, "is_retry": false}})
+}
+
+impl User {
+    fn send(&self, request: &Value) -> Result<Vec<u8>> {
+        self.admin.extension_request(to_json(&json!({ "v1": request })).as_bytes(), TIMEOUT)
+    }
 }
 
 #[test]
@@ -103,14 +118,42 @@ fn a_repeated_request_is_applied_once() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
     user.run(ORDERS);
-    let send = |request_id: u64| {
-        let text = "CREATE STREAM again (n int) WITH (topic = 'orders')";
-        let request =
-            json!({"text": text, "files": {}, "request_id": request_id, "is_retry": false});
-        user.admin
-            .extension_request(to_json(&json!({"v1": {"execute": request}})).as_bytes(), TIMEOUT)
-    };
-    assert_eq!([7, 7, 8].map(|id| send(id).is_ok()), [true, true, false]);
+    let text = "CREATE STREAM again (n int) WITH (topic = 'orders')\nUSING DIALECT postgres";
+    let sent = [7, 7, 8].map(|id| user.send(&execute_request(text, id)).is_ok());
+    assert_eq!(sent, [true, true, false]);
+}
+
+/// Up to release 0.5, a client sent classic text without the clause of a dialect.
+#[test]
+fn a_classic_request_is_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[("wellhead.queries.enable", "false")]);
+    user.run(ORDERS);
+    let before = user.values("__wellhead_catalog");
+
+    let classic = "CREATE STREAM halves AS SELECT n / 2 AS half FROM orders";
+    let dry_run = json!({"dry_run": {"script": classic, "files": []}});
+    for request in [execute_request(classic, 1), execute_request("DROP STREAM orders", 2), dry_run]
+    {
+        let e = user.send(&request).unwrap_err();
+        assert_eq!(e.code, Code::UNSUPPORTED_FEATURE, "{request}: {e}");
+        assert!(e.message().contains("run PostgreSQL's SQL on a connection"), "{request}: {e}");
+    }
+    assert_eq!(user.values("__wellhead_catalog"), before);
+}
+
+#[test]
+fn a_continuous_insert_needs_a_name() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_broker, user) = open(directory.path(), &[("wellhead.queries.enable", "false")]);
+    user.run(&format!("{ORDERS} CREATE STREAM s (n int)"));
+
+    let insert = "INSERT INTO s SELECT n FROM orders EMIT CHANGES";
+    for prefix in ["", "EXPLAIN ", "EXPLAIN SCRIPT "] {
+        user.refused(&format!("{prefix}{insert}"), "write CREATE QUERY name AS INSERT");
+    }
+    assert_eq!(user.select("SHOW QUERIES"), json!([]));
+    user.says(&format!("CREATE QUERY q AS {insert}"), &["Created query q"]);
 }
 
 #[test]
@@ -179,8 +222,7 @@ fn only_an_edit_is_notable() {
     assert!(!user.run(ORDERS).is_notable);
 
     let wider = ORDERS.replace("n int", "n int, note string");
-    let refused = user.client.execute(&wider, TIMEOUT).unwrap_err();
-    assert!(refused.message().contains("already exists"), "{refused}");
+    user.refused(&wider, "already exists");
     assert!(user.run(&wider.replace("CREATE", "CREATE OR REPLACE")).is_notable);
 }
 
@@ -191,6 +233,6 @@ fn an_error_names_no_node_of_the_plan() {
     user.run("CREATE STREAM a (n int) WITH (partitions = 1)");
 
     let create = "EXPLAIN CREATE STREAM b WITH (dead_letter_topic = 'a b') AS SELECT n FROM a";
-    let error = user.client.execute(create, TIMEOUT).unwrap_err();
+    let error = user.execute(create).unwrap_err();
     assert!(error.message().starts_with("\"a b\" is not a valid topic name"), "{error}");
 }

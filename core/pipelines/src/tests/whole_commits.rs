@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use wellhead_base::env::Rng;
 
 const POSTINGS: &str = "CREATE STREAM postings (account string KEY, n int) WITH (partitions = 3);";
-const BALANCES: &str = "CREATE TABLE balances AS \
+const BALANCES: &str = "CREATE MATERIALIZED VIEW balances AS \
     SELECT account, sum(n) AS balance, count(*) AS c FROM postings GROUP BY account;";
 
 fn numbers(user: &User, topic: &str, column: &str) -> BTreeSet<i64> {
@@ -39,14 +39,17 @@ fn no_commit_or_pull_query_shows_part_of_a_transaction() {
 
     // `books` is in the pipeline, and `audit` reads its commits.
     let totals = "AS SELECT sum(balance) AS total, sum(c) AS c FROM balances;";
-    let books = format!("CREATE TABLE books {totals}");
+    let books = format!("CREATE MATERIALIZED VIEW books {totals}");
     let mut prefixes = BTreeSet::from([0]);
     for number in 0..120 {
         prefixes.insert(prefixes.last().unwrap() + book(&producer, &mut rng));
         if number == 40 {
-            user.run(&format!("{} CREATE TABLE audit {totals}", bank("", &[BALANCES, &books])));
+            user.run(&format!(
+                "{} CREATE MATERIALIZED VIEW audit {totals}",
+                bank("", &[BALANCES, &books])
+            ));
         } else if number > 40 {
-            let found = rows(&user.client.get("balances", &[], TIMEOUT).unwrap());
+            let found = user.pull("balances", &[]).unwrap().0;
             let balances =
                 found.as_array().unwrap().iter().map(|row| row["balance"].as_i64().unwrap());
             assert_eq!(balances.sum::<i64>(), 0, "{found}");
