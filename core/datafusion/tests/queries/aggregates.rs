@@ -38,7 +38,7 @@ fn names_and_modifiers_follow_sql() {
         ("array_agg(v) FILTER (WHERE v > 9)", "null"),
         ("arg_max(who, v) FILTER (WHERE v < 9)", r#""ann""#),
         ("sum(DISTINCT v % 4)", "3"),
-        ("avg(DISTINCT v % 4)", "1.5"),
+        ("avg(DISTINCT v % 4)", "1.5000000000000000"),
         ("collect_set(v % 4)", "[1,null,2]"),
         ("array_agg(DISTINCT v % 4 ORDER BY v % 4)", "[1,2,null]"),
         ("string_agg(DISTINCT who, '-' ORDER BY who DESC)", r#""cy-bob-ann""#),

@@ -149,14 +149,9 @@ fn columns_that_streams_have_no_type_for() {
 fn results_are_written_to_files() {
     let desk = Desk::new(&[("in.csv", "id,name,at\n1,\"a;b\",2024-01-02\n2,,2024-01-03\n")]);
     let all = desk.rows("SELECT * FROM '@/in.csv'");
-    // Parquet has dates, which JSON output shows as text.
-    let dates =
-        [r#"{"id":1,"name":"a;b","at":"2024-01-02"}"#, r#"{"id":2,"name":null,"at":"2024-01-03"}"#];
     for name in ["out.parquet", "out.csv", "out.tsv", "out.jsonl", "again.parquet"] {
         desk.rows(&format!("COPY (SELECT * FROM '@/in.csv') TO '@/{name}'"));
-        let expected =
-            if name.ends_with("parquet") { dates.map(str::to_owned).to_vec() } else { all.clone() };
-        assert_eq!(desk.rows(&format!("SELECT * FROM '@/{name}'")), expected, "{name}");
+        assert_eq!(desk.rows(&format!("SELECT * FROM '@/{name}'")), all, "{name}");
     }
     desk.rows(
         "COPY (SELECT id, name FROM '@/in.csv') TO '@/semicolons.csv' (DELIMITER ';', HEADER \
@@ -184,12 +179,12 @@ fn nested_columns_in_files_that_are_written() {
         assert_eq!(desk.rows(&format!("SELECT * FROM '@/{name}'")), all, "{name}");
     }
     desk.rows(
-        "COPY (SELECT [1, 2] AS l, TIMESTAMP '2024-01-02T03:04:05Z' AS at, NULL AS n) TO '@/l.csv' \
+        "COPY (SELECT [1, 2] AS l, TIMESTAMP '2024-01-02 03:04:05' AS at, NULL AS n) TO '@/l.csv' \
          (NULL '-')",
     );
     assert_eq!(
         std::fs::read_to_string(desk.dir.path().join("l.csv")).expect("a file"),
-        "l,at,n\n\"[1,2]\",2024-01-02T03:04:05.000Z,-\n"
+        "l,at,n\n\"[1,2]\",2024-01-02T03:04:05.000000,-\n"
     );
     // A failed write keeps the old file.
     assert!(
@@ -271,7 +266,7 @@ fn parquet_types_that_streams_lack() {
             "SELECT d, CAST(d AS string) AS s, d + 1 AS next, d - 1 AS last, d - d AS n FROM \
              '@/days.parquet'"
         ),
-        [r#"{"d":"2024-01-02","s":"2024-01-02","next":"2024-01-03","last":"2024-01-01","n":0}"#]
+        [r#"{"d":1704153600000,"s":"2024-01-02","next":1704240000000,"last":1704067200000,"n":0}"#]
     );
     assert_eq!(
         desk.rows("SELECT 1 AS n FROM '@/days.parquet' WHERE t > time '10:00'"),

@@ -39,6 +39,8 @@ fn members_of_json_and_of_structs_give_the_same_answers() {
 
     let mut wrong = Vec::new();
     for from in [&file, &declared, &cast, &parquet, "t"] {
+        // As in PostgreSQL, an array of JSON starts at 0.
+        let first = if from == file { "0" } else { "1" };
         for (sql, want) in [
             ("max(o.p) x FROM @", "100"),
             ("min(o.p) x FROM @ HAVING max(o.r) > 10", "9"),
@@ -63,11 +65,11 @@ fn members_of_json_and_of_structs_give_the_same_answers() {
             ("lag(o.r) OVER (ORDER BY id) x FROM @ ORDER BY x", "9 10 20 null"),
             ("id x FROM @ WHERE o.r >= (SELECT max(o.r) FROM @)", "2"),
             ("max(r) x FROM (SELECT o.r r FROM @ UNION ALL SELECT o.r FROM @)", "20"),
-            ("o.l[1].n x FROM @ ORDER BY id", "1 null 2 null"),
+            ("o.l[#].n x FROM @ ORDER BY id", "1 null 2 null"),
             ("o.m['a'] x FROM @ ORDER BY id", "1 null 2 null"),
             ("o x FROM @ WHERE o.m.a = 1", r#"{"p":9,"r":10,"l":[{"n":1}],"m":{"a":1}}"#),
         ] {
-            let sql = format!("SELECT {}", sql.replace('@', from));
+            let sql = format!("SELECT {}", sql.replace('#', first).replace('@', from));
             let got = xs(&mut s, &sql);
             wrong.extend((got != want).then(|| format!("{sql}: {got}")));
         }

@@ -243,25 +243,17 @@ fn a_sum_never_wraps_around() {
     let max = i64::MAX;
     s.is("CREATE STREAM t (g string, n bigint) WITH (partitions = 1)", &[]);
     s.insert("t", &[&format!("a,{max}"), &format!("a,{max}"), "b,1", "b,2"]);
-    // As in a continuous query, overflow gives null.
-    s.is(
+    for overflowing in [
         "SELECT g, sum(n) AS n FROM t GROUP BY g",
-        &[r#"{"g":"a","n":null}"#, r#"{"g":"b","n":3}"#],
-    );
-    s.is(
-        &format!("SELECT sum(n) - {max} AS n FROM t WHERE g = 'a' AND n > 0 GROUP BY n + 1 - 1"),
-        &[r#"{"n":null}"#],
-    );
+        &format!("SELECT sum(n) - {max} AS n FROM t WHERE g = 'a' AND n > 0 GROUP BY n - 1 + 1"),
+        "SELECT g, sum(n) OVER (PARTITION BY g ORDER BY n) AS n FROM t",
+    ] {
+        let e = s.run(overflowing).expect_err(overflowing);
+        assert!(e.contains("overflow"), "{overflowing}: {e}");
+    }
     s.is("SELECT sum(DISTINCT n) AS n FROM t WHERE g = 'a'", &[&format!(r#"{{"n":{max}}}"#)]);
-    s.is(
-        "SELECT g, sum(n) OVER (PARTITION BY g ORDER BY n) AS n FROM t ORDER BY g, n",
-        &[
-            r#"{"g":"a","n":null}"#,
-            r#"{"g":"a","n":null}"#,
-            r#"{"g":"b","n":1}"#,
-            r#"{"g":"b","n":3}"#,
-        ],
-    );
+    let running = "SELECT sum(n) OVER (PARTITION BY g ORDER BY n) AS n FROM t WHERE g = 'b'";
+    s.is(&format!("{running} ORDER BY n"), &[r#"{"n":1}"#, r#"{"n":3}"#]);
     s.is(
         "SELECT sum(n) + 0.5 AS total, sum(n) > 2 AS more FROM t WHERE g = 'b' HAVING sum(n) = 3 \
          ORDER BY sum(n)",
@@ -289,8 +281,8 @@ fn common_sql_features() {
         ("SELECT mod(7, 3) AS m", r#"{"m":1}"#),
         ("SELECT NULL AS nothing", r#"{"nothing":null}"#),
         (
-            "SELECT min(time_bucket(INTERVAL '10 seconds', at)) AS b, max(date_bin(INTERVAL 1 \
-             MINUTE, at)) AS m FROM orders",
+            "SELECT min(time_bucket(INTERVAL '10 seconds', at)) AS b, max(date_bin(INTERVAL '1' \
+             MINUTE, at, to_timestamp(0))) AS m FROM orders",
             r#"{"b":0,"m":0}"#,
         ),
         (

@@ -308,7 +308,7 @@ fn a_skipped_chunk_repeats_its_warnings() {
 
 #[test]
 fn the_number_of_chunks_does_not_multiply_the_warnings_of_unknown_fields() {
-    let f = Fixture::new(STREAM, true);
+    let f = Fixture::new(&STREAM.replace("timestamp_unit = 'ts=ms'", "timestamp = 'ts'"), true);
     let mut source = f.session.catalog.find("t").unwrap().0.source.clone().unwrap();
     source.format = source.format.inferred();
     let record = |n| (n, format!(r#"{{"ts":{},"field_{n}":1}}"#, time_ms(n)));

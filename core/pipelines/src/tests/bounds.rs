@@ -9,7 +9,7 @@ const VOLUME_BYTES: u64 = 80 << 20;
 /// Each unit of `n` is a row of 10 kB.
 const HOG: &str = "CREATE OR REPLACE STREAM hog WITH (memory = '8 MiB') AS
     SELECT i, repeat(repeat(item, 100), 100) AS pad
-    FROM orders, UNNEST(generate_series(1, n)) AS u(i)";
+    FROM orders, generate_series(1, n) AS u(i)";
 
 /// The free space of simulated volumes, by data directory. The last entry counts.
 static FREE_BYTES: Mutex<Vec<(PathBuf, u64)>> = Mutex::new(Vec::new());
@@ -98,7 +98,7 @@ fn a_window_may_exceed_the_disk_budget() {
         "CREATE STREAM visits (n int, at timestamp) WITH (timestamp = 'at', partitions = 1);
          CREATE MATERIALIZED VIEW daily WITH (memory = '8 MiB', disk = '1 MiB') AS
          SELECT i, count(*) AS c, repeat('x', 600) AS pad
-         FROM visits, UNNEST(generate_series(1, n)) AS u(i) GROUP BY i, TUMBLE('1 day') EMIT FINAL;
+         FROM visits, generate_series(1, n) AS u(i) GROUP BY i, TUMBLE('1 day') EMIT FINAL;
          INSERT INTO visits VALUES (6000, '2020-01-01 12:00:00'), (1, '2020-01-03 12:00:00')",
     );
     until("all groups", || user.values("daily").len() == 6000);

@@ -39,7 +39,10 @@ fn declining_a_backfill_never_resets_an_unchanged_aggregate() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
     let members = NewTopic { name: "members".into(), partitions: 1, ..NewTopic::default() };
-    user.admin.create_topics(&[NewTopic { replication: 1, ..members }], TIMEOUT, false).unwrap();
+    let index = [("wellhead.key.index", "true"), ("wellhead.key.partitioner", "consistent")];
+    let configs = index.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
+    let members = NewTopic { replication: 1, configs, ..members };
+    user.admin.create_topics(&[members], TIMEOUT, false).unwrap();
     let query = |more| format!("SELECT club, count(*) AS n {more} FROM members GROUP BY club");
     let alone = |with, more| {
         format!("CREATE OR REPLACE MATERIALIZED VIEW clubs {with} AS {};", query(more))
@@ -170,7 +173,7 @@ fn a_lookup_of_an_edited_table_waits_for_it_and_sees_only_new_rows() {
         user.admin.describe_config(&prices, "segment.ms", TIMEOUT).unwrap().remove(0);
     assert_eq!(configs.unwrap()[0].value.as_deref(), Some("7000000"));
 
-    user.run("INSERT INTO sold VALUES ('cake', 1)");
+    user.write("sold", &json!({"item": "cake", "n": 1}));
     let edit = |with| format!("CREATE OR REPLACE STREAM sold {with} AS SELECT * FROM orders");
     user.refused(&edit(""), "may be from another producer");
     user.says(&edit("WITH (backfill = false)"), &["new rows only"]);

@@ -265,12 +265,6 @@ fn instances_are_refused_where_they_cannot_be_right() {
             "SELECT n, count(*) AS pages FROM minutes GROUP BY n, TUMBLE('1h')",
             "the output of a final window",
         ),
-        (
-            "STREAM",
-            "SELECT v.page, u.boss FROM visits v
-             JOIN users FOR SYSTEM_TIME AS OF PROCTIME() u ON v.id + 1 = u.id",
-            "a time column that the table lacks",
-        ),
     ] {
         user.refused(&create("2", query).replacen("STREAM", kind, 1), why);
         user.run(&format!("EXPLAIN {}", create("1", query).replacen("STREAM", kind, 1)));

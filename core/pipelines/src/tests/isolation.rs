@@ -330,9 +330,9 @@ fn pause_and_drop_stop_a_query_within_an_expression() {
     user.run(&[ORDERS, TOTALS].concat());
     // With this budget, the work limit is many minutes away.
     user.run(
-        "CREATE STREAM slow WITH (memory = '3 GiB') AS SELECT any_match(generate_series(1, n), i ->
-           any_match(generate_series(1, n), j -> any_match(generate_series(1, n), k -> k < 0))) AS x
-         FROM orders",
+        "CREATE STREAM slow WITH (memory = '3 GiB') AS
+         SELECT any_match(split(repeat('a,', n), ','), i -> any_match(split(repeat('b,', n), ','),
+           j -> any_match(split(repeat('c,', n), ','), k -> k = 'd'))) AS x FROM orders",
     );
     user.await_state("slow", "running", "");
     user.run("INSERT INTO orders VALUES ('tea', 2000)");

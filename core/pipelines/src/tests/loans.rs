@@ -10,7 +10,7 @@ const PROPERTIES: [(&str, &str); 2] = [
 /// Each unit of `n` is a group of 10 kB.
 const LARGE: &str = "CREATE MATERIALIZED VIEW large AS
     SELECT i, length(max(repeat(repeat(item, 100), 100))) AS bytes, count(*) AS n
-    FROM orders, UNNEST(generate_series(1, n)) AS u(i) GROUP BY i";
+    FROM orders, generate_series(1, n) AS u(i) GROUP BY i";
 
 fn borrowed_bytes(broker: &Broker) -> f64 {
     let mut socket = std::net::TcpStream::connect(broker.admin_addr().unwrap()).unwrap();

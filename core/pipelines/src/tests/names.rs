@@ -20,7 +20,7 @@ fn a_declaration_hides_the_catalog_which_hides_a_topic() {
         user.select("CREATE TEMPORARY STREAM t (c int); SELECT * FROM t"),
         json!([{ "c": 3 }])
     );
-    assert!(describe("CREATE TEMPORARY STREAM t (c int); DESCRIBE t").contains("declared"));
+    assert!(describe("CREATE TEMPORARY STREAM t (c int); DESCRIBE t").contains("is temporary"));
     user.refused("CREATE TEMPORARY STREAM t (b float); SELECT * FROM v", "your own t hides");
 
     user.run(&format!("{ORDERS} {TOTALS}"));

@@ -7,11 +7,16 @@ use wellhead_client::admin::NewTopic;
 fn stores_unread_column(retention_ms: &str) -> bool {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
+    let configs = [
+        ("retention.ms", retention_ms),
+        ("wellhead.key.index", "true"),
+        ("wellhead.key.partitioner", "consistent"),
+    ];
     let topic = NewTopic {
         name: "stock".to_owned(),
         partitions: 1,
         replication: 1,
-        configs: vec![("retention.ms".to_owned(), retention_ms.to_owned())],
+        configs: configs.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec(),
         ..NewTopic::default()
     };
     user.admin.create_topics(&[topic], TIMEOUT, false).unwrap().remove(0).1.unwrap();

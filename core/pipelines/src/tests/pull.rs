@@ -131,7 +131,14 @@ fn windowed_and_keyless_tables_are_looked_up_with_a_warning_while_paused() {
 fn a_view_has_committed_rows_only_and_follows_changes_of_its_topic() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
-    user.run("CREATE TABLE t (k string KEY, v int) WITH (partitions = 1)");
+    // A topic that CREATE TABLE makes has a key index, and cannot gain partitions.
+    let create_topic = |partitions| {
+        let topic =
+            NewTopic { name: "t".into(), partitions, replication: -1, ..NewTopic::default() };
+        user.admin.create_topics(&[topic], TIMEOUT, false).unwrap().remove(0).1.unwrap();
+    };
+    create_topic(1);
+    user.run("CREATE TABLE t (k string KEY, v int)");
     let fresh = || user.pull("t", &[("k", json!("a"))]).unwrap();
     let record = |partition, timestamp_ms, value: &'static str| ProducerRecord {
         partition,
@@ -157,9 +164,7 @@ fn a_view_has_committed_rows_only_and_follows_changes_of_its_topic() {
     assert_eq!(fresh().0[0]["v"], 3);
 
     user.admin.delete_topics(&["t"], TIMEOUT).unwrap();
-    let topic =
-        NewTopic { name: "t".into(), partitions: 2, replication: -1, ..NewTopic::default() };
-    user.admin.create_topics(&[topic], TIMEOUT, false).unwrap();
+    create_topic(2);
     assert_eq!(fresh().0, json!([]));
     user.produce(&record(0, 1, r#"{"v":5}"#));
     assert_eq!(fresh().0[0]["v"], 5);

@@ -92,7 +92,7 @@ fn a_later_reader_of_a_renamed_column_gets_its_values_or_is_refused() {
     user.client.catch_up(TIMEOUT).unwrap();
     assert_eq!(user.select("SELECT m FROM copies"), json!([{"m": 1}]));
 
-    user.run("INSERT INTO copies VALUES ('cake', 1)");
+    user.write("copies", &json!({"item": "cake", "m": 1}));
     user.refused(&rename("w"), "may be from another producer");
     let declined = rename("w").replace("copies AS", "copies WITH (backfill = false) AS");
     user.says(&declined, &["new rows only"]);
