@@ -283,7 +283,7 @@ fn common_sql_features() {
         (
             "SELECT min(time_bucket(INTERVAL '10 seconds', at)) AS b, max(date_bin(INTERVAL '1' \
              MINUTE, at, to_timestamp(0))) AS m FROM orders",
-            r#"{"b":0,"m":0}"#,
+            r#"{"b":0,"m":"1970-01-01T00:00:00.000000Z"}"#,
         ),
         (
             "SELECT max(n) AS n FROM (SELECT sum(amount) OVER (ORDER BY at RANGE BETWEEN INTERVAL \

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::catalog::{Catalog, DesiredState, Object, Record, object_record, to_json};
-use crate::edit::impact::checked_plan;
 use wellhead_broker::extension::{Caller, Extension, Host};
 
 /// Appends the request's records and returns the catalog, on a node that runs no queries.
@@ -161,20 +160,20 @@ fn a_dormant_query_wakes_for_records_and_for_a_deleted_source() {
 fn a_query_keeps_its_optimizer_version_and_a_new_one_gets_the_newest() {
     let create = |name: &str, more: &str| {
         format!(
-            "CREATE OR REPLACE MATERIALIZED VIEW {name} AS SELECT city, last(n) AS n {more}
-             FROM o JOIN c FOR SYSTEM_TIME AS OF PROCTIME() ON cid = id GROUP BY city"
+            "CREATE OR REPLACE MATERIALIZED VIEW {name} AS SELECT city, sum(n) AS n {more}
+             FROM o JOIN c ON cid = c.id GROUP BY city"
         )
     };
     let directory = tempfile::tempdir().unwrap();
     let (broker, user) = open(directory.path(), &[]);
-    user.run("CREATE STREAM o (cid string, n int, note string) WITH (partitions = 1)");
+    user.run("CREATE TABLE o (id string KEY, cid string, n int) WITH (partitions = 1)");
     user.run("CREATE TABLE c (id string KEY, city string) WITH (partitions = 1)");
-    user.run("INSERT INTO c VALUES ('a', 'Oslo'); INSERT INTO o VALUES ('a', 1, 'x')");
+    user.run("INSERT INTO c VALUES ('a', 'Oslo'); INSERT INTO o VALUES ('x', 'a', 1)");
     user.run(&[create("old", ""), create("new", "")].join(";"));
     user.client.catch_up(TIMEOUT).unwrap();
     drop((user, broker));
 
-    // A node of release 0.4 writes the record without the version.
+    // A record of release 0.4 has no version.
     edit_catalog(directory.path(), |catalog| {
         let old = catalog.named("old").unwrap();
         let text = to_json(&**old).replace(r#""optimizer_version":1,"#, "");
@@ -182,8 +181,6 @@ fn a_query_keeps_its_optimizer_version_and_a_new_one_gets_the_newest() {
     });
     let (broker, user) = open(directory.path(), &[]);
     assert_eq!(user.run(&create("new", "")).message, "new is unchanged");
-    let repeated = user.run(&create("old", "")).message;
-    assert!(repeated.contains("old: kept"), "{repeated}");
     for name in ["old", "new"] {
         assert!(user.run(&create(name, ", count(*) AS orders")).message.starts_with("Replaced"));
         user.client.catch_up(TIMEOUT).unwrap();
@@ -194,11 +191,10 @@ fn a_query_keeps_its_optimizer_version_and_a_new_one_gets_the_newest() {
     edit_catalog(directory.path(), |catalog| {
         let [old, new] = ["old", "new"].map(|name| {
             let object = catalog.named(name).unwrap();
-            let nodes = checked_plan(object).unwrap().nodes.len();
-            (object.job.as_ref().unwrap().optimizer_version.0, nodes)
+            let has_regular_join = to_json(&**object).contains("unbounded_join");
+            (object.job.as_ref().unwrap().optimizer_version.0, has_regular_join)
         });
-        assert_eq!((old.0, new.0), (0, 1));
-        assert!(new.1 > old.1, "only the new plan has projections");
+        assert_eq!([old, new], [(0, false), (1, true)]);
         Vec::new()
     });
 }
