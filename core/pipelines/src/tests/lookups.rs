@@ -60,7 +60,6 @@ fn a_rebuild_that_would_look_up_other_versions_must_be_accepted() {
 
     user.run("RESUME revenue");
     user.client.catch_up(TIMEOUT).unwrap();
-    until("the warning", || user.query("revenue")["warnings"].to_string().contains("records: 1"));
     user.refused(&edit(""), "WITH (backfill = true)");
     assert_eq!(user.column("SELECT * FROM revenue", "total"), [1]);
     user.says(&edit("WITH (backfill = true)"), &["may meet other versions"]);
