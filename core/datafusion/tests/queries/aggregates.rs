@@ -7,11 +7,10 @@ fn names_and_modifiers_follow_sql() {
     let mut s = Session::open();
     s.is(
         "CREATE STREAM s (g int, who string, v int, at timestamp)
-             WITH (partitions = 1, timestamp = 'at');
-         INSERT INTO s VALUES (0, null, 1, 2), (0, 'ann', 5, 5), (0, 'cy', null, 3),
-             (0, 'bob', 9, 4), (0, null, 2, 6);",
+             WITH (partitions = 1, timestamp = 'at')",
         &[],
     );
+    s.insert("s", &["0,,1,2", "0,ann,5,5", "0,cy,,3", "0,bob,9,4", "0,,2,6"]);
 
     let mut wrong = Vec::new();
     for (call, expected) in [
@@ -39,7 +38,7 @@ fn names_and_modifiers_follow_sql() {
         ("array_agg(v) FILTER (WHERE v > 9)", "null"),
         ("arg_max(who, v) FILTER (WHERE v < 9)", r#""ann""#),
         ("sum(DISTINCT v % 4)", "3"),
-        ("avg(DISTINCT v % 4)", "1.5"),
+        ("avg(DISTINCT v % 4)", "1.5000000000000000"),
         ("collect_set(v % 4)", "[1,null,2]"),
         ("array_agg(DISTINCT v % 4 ORDER BY v % 4)", "[1,2,null]"),
         ("string_agg(DISTINCT who, '-' ORDER BY who DESC)", r#""cy-bob-ann""#),
