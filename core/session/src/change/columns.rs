@@ -6,7 +6,7 @@ use wellhead_expr::failures::FailureScope;
 use wellhead_sql::Postgres;
 use wellhead_sql::parse::quoted;
 use wellhead_sql::typing::Typed;
-use wellhead_sql::typing::postgres::{from_classic, type_name};
+use wellhead_sql::typing::postgres::{from_engine, type_name};
 use wellhead_streams::arrow::arrow_array::cast::AsArray;
 use wellhead_streams::arrow::arrow_array::{Array, ArrayRef, UInt32Array};
 use wellhead_streams::arrow::arrow_select::{concat::concat, take::take_arrays};
@@ -70,7 +70,7 @@ impl Columns {
     }
 
     pub fn column(&self, index: usize) -> Typed {
-        from_classic(Typed::new(col(index.to_string()), self.names[index].1.clone()))
+        from_engine(Typed::new(col(index.to_string()), self.names[index].1.clone()))
     }
 
     /// The column list of a table for these rows.

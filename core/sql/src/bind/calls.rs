@@ -381,7 +381,7 @@ fn no_function(name: &str) -> String {
 /// A user-defined function has the types of the builders, whose timestamps have milliseconds.
 fn user_call(signature: &Signature, args: Vec<Typed>) -> Result<Expr> {
     signature.call(args.into_iter().enumerate().map(|(nth, arg)| match signature.args.get(nth) {
-        Some(Type::Timestamp) => postgres::to_classic(arg).expr,
+        Some(Type::Timestamp) => postgres::to_engine(arg).expr,
         _ => arg.expr,
     }))
 }

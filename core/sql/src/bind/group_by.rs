@@ -49,7 +49,7 @@ impl Binder<'_> {
             let syntax::WindowClause { window, grace_ms, position } = *clause;
             self.check(clauses::scalar_function(call), position)?;
             let time = first_argument(call).filter(|e| integer(e).is_none());
-            let time = time.map(|e| self.window_time(e)).transpose()?.map(postgres::to_classic);
+            let time = time.map(|e| self.window_time(e)).transpose()?.map(postgres::to_engine);
             let is_instant = time.as_ref().is_some_and(|time| time.is_instant);
             let [start, end] =
                 [0, 1].map(|i| self.add_column(WINDOW_BOUNDS[i], SqlType::Timestamp, is_instant));

@@ -102,7 +102,7 @@ impl Binder<'_> {
         Ok((WindowCall { id, function, partition_by, order_by, frame, position }, result))
     }
 
-    /// An offset in the classic types. Beside a time with microseconds, it is a number of those.
+    /// An offset in the engine's types. Beside a time with microseconds, it is a number of those.
     fn frame_value(&mut self, e: &ast::Expr, keys: &[SqlType]) -> Result<Typed> {
         let mut value = self.expr(e)?;
         let Some(pg) = self.postgres() else { return Ok(value) };
@@ -123,7 +123,7 @@ impl Binder<'_> {
             (_, None) if is_instant && !pg.is_utc() && value.ty == SqlType::PgInterval => {
                 Err(no_fixed_length())
             }
-            _ => Ok(postgres::to_classic(value)),
+            _ => Ok(postgres::to_engine(value)),
         }
     }
 

@@ -225,8 +225,8 @@ impl<'a> Binder<'a> {
     /// Converts a column between the types of PostgreSQL and those of a classic view or table.
     pub fn in_dialect(&self, column: Typed) -> Typed {
         match self.postgres() {
-            Some(_) => postgres::from_classic(column),
-            None => postgres::to_classic(column),
+            Some(_) => postgres::from_engine(column),
+            None => postgres::to_engine(column),
         }
     }
 }

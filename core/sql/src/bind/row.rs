@@ -22,7 +22,7 @@ impl RowScope {
         let secondary = !self.0.is_empty();
         for (name, ty) in columns {
             let column = typing::scanned(Typed::new(col(self.0.len().to_string()), ty.clone()));
-            let value = typing::postgres::from_classic(column);
+            let value = typing::postgres::from_engine(column);
             self.0.push(Binding { secondary, ..Binding::new(table, name, value) });
         }
         self

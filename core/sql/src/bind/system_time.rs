@@ -63,7 +63,7 @@ impl Binder<'_> {
         };
         let mut time = typed_constant(&version.time, self.text).map_err(refuse)?;
         if let Some(pg) = self.postgres().filter(|_| time.ty != Int) {
-            time = typing::postgres::to_classic(
+            time = typing::postgres::to_engine(
                 pg.convert(time, &SqlType::PgTimestampTz).map_err(refuse)?,
             );
         }

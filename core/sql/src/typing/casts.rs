@@ -14,7 +14,7 @@ pub fn cast(value: Typed, to: &SqlType) -> Result<Typed> {
         Date, Duration, FractionalDuration, Interval, Json, Null, String, Time, Timestamp,
     };
     if matches!(to, SqlType::PgTimestamp | SqlType::PgTimestampTz | SqlType::PgInterval) {
-        return crate::Postgres::default().convert(postgres::from_classic(value), to);
+        return crate::Postgres::default().convert(postgres::from_engine(value), to);
     }
     let expr = match (&value.ty, to) {
         (Null, Null) | (Time, Time | String) | (Interval, Interval | String) => value.expr,

@@ -216,7 +216,7 @@ fn use_milliseconds(plan: &mut Plan, rows: &mut Relation, types: &mut LogicalTyp
         matches!(ty, SqlType::PgTimestamp | SqlType::PgTimestampTz) && !rows.is_key(name)
     };
     let cut = |(name, ty)| {
-        let value = postgres::to_classic(Typed::new(col(&name), ty));
+        let value = postgres::to_engine(Typed::new(col(&name), ty));
         (name, value.expr)
     };
     let columns: Vec<(String, Expr)> = types.extract_if(.., has_microseconds).map(cut).collect();

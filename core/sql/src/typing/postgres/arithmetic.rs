@@ -1,7 +1,7 @@
 //! Arithmetic, and the functions of numbers.
 
 use super::super::literals::int;
-use super::super::{self as classic, Typed, decimals, physical};
+use super::super::{self as engine, Typed, decimals, physical};
 use super::coercion::{is_untyped, read_number};
 use super::functions::Definition;
 use super::functions::Parameter::{Any, Exact, Float, Int, More, Numeric, Text};
@@ -89,13 +89,13 @@ impl Postgres {
 pub(super) fn negate(value: Typed) -> Result<Typed> {
     match value.ty {
         SqlType::PgInterval => Ok(super::of_packed(call("neg", [super::packed(value)]))),
-        _ => classic::call("neg", vec![read_number(value)?]),
+        _ => engine::call("neg", vec![read_number(value)?]),
     }
 }
 
 fn count_where(test: &str, values: Vec<Typed>) -> Result<Typed> {
     values.into_iter().try_fold(int(0), |sum, value| {
-        let one = classic::cast(classic::call(test, vec![value])?, &SqlType::Int)?;
+        let one = engine::cast(engine::call(test, vec![value])?, &SqlType::Int)?;
         physical::call("+", vec![sum, one])
     })
 }
@@ -121,7 +121,7 @@ fn with_scale(function: &str, args: Vec<Typed>) -> Result<Typed> {
     let places = constant_int(&args[1].expr).and_then(|n| u8::try_from(n).ok());
     let result = physical::call(function, args)?;
     match places.filter(|places| (scale_of(&result) + 1..=QUOTIENT_SCALES.0).contains(places)) {
-        Some(scale) => classic::cast(result, &SqlType::Decimal { precision: DIGITS_MAX, scale }),
+        Some(scale) => engine::cast(result, &SqlType::Decimal { precision: DIGITS_MAX, scale }),
         None => Ok(result),
     }
 }
@@ -133,11 +133,11 @@ fn number_text(_: &Postgres, mut args: Vec<Typed>) -> Result<Typed> {
             "the template {template} is not supported: use FM, 9, 0, a comma and a point"
         )));
     }
-    let text = classic::cast(number, &SqlType::String)?.expr;
+    let text = engine::cast(number, &SqlType::String)?.expr;
     Ok(kernel("_pg_to_char", [text, template], SqlType::String))
 }
 
 fn bits(operator: &str, mut args: Vec<Typed>) -> Result<Typed> {
-    args.insert(0, classic::literal(operator.into()));
+    args.insert(0, engine::literal(operator.into()));
     physical::call("_pg_bits", args)
 }

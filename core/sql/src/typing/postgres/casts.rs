@@ -1,6 +1,6 @@
 //! Casts, assignments to columns, and the text of values.
 
-use super::super::{self as classic, Typed, literal};
+use super::super::{self as engine, Typed, literal};
 use super::time::{self, is_timestamp, micros, of_micros};
 use super::types::{Modifier, WHOLE_NUMERIC};
 use super::{Target, each, evaluate, kernel, list_of, null, type_name};
@@ -33,11 +33,11 @@ impl Postgres {
         self.convert(self.convert_to(value, target, true)?, &target.ty)
     }
 
-    /// Converts a value to the type in which a column stores it, which may be a classic one.
+    /// Converts a value to the type in which a column stores it, which may be the engine's.
     pub fn store(&self, value: Typed, ty: &SqlType) -> Result<Typed> {
         match ty {
             SqlType::Duration | SqlType::FractionalDuration | SqlType::Interval => {
-                classic::cast(time::to_classic(self.convert(value, &PgInterval)?), ty)
+                engine::cast(time::to_engine(self.convert(value, &PgInterval)?), ty)
             }
             _ => self.convert(value, ty),
         }
@@ -47,7 +47,7 @@ impl Postgres {
     pub fn try_cast(&self, value: Typed, target: &Target) -> Result<Typed> {
         match self.cast(value.clone(), target) {
             Err(_) if value.text().is_some() => Ok(null(&target.ty)),
-            cast => cast.map(classic::casts::uncounted),
+            cast => cast.map(engine::casts::uncounted),
         }
     }
 
@@ -145,7 +145,7 @@ impl Postgres {
                 Err(Error::invalid_arg(format!("there is no cast from {from} to {to}")))
             }
             _ => Ok(Typed::new(
-                classic::physical::node(vec![value], &|mut args| {
+                engine::physical::node(vec![value], &|mut args| {
                     args.remove(0).cast(to.physical())
                 })?
                 .expr,
@@ -180,7 +180,7 @@ impl Postgres {
                 };
                 self.convert(of_micros(call("_pg_parse_timestamp", [e, lit(zone)]), &ty), to)?
             }
-            _ => Typed::new(classic::cast(Typed::new(e, TEXT), to)?.expr, to.clone()),
+            _ => Typed::new(engine::cast(Typed::new(e, TEXT), to)?.expr, to.clone()),
         };
 
         let Some(written) = written else { return Ok(parsed) };
@@ -225,7 +225,7 @@ impl Postgres {
             Json => text("_pg_json_print", value),
             // Its zeros are those of the type, and not of the value.
             &super::types::NUMERIC => {
-                let trimmed = call("rtrim", [classic::cast(value, &TEXT)?.expr, lit("0")]);
+                let trimmed = call("rtrim", [engine::cast(value, &TEXT)?.expr, lit("0")]);
                 Ok(kernel("rtrim", [trimmed, lit(".")], TEXT))
             }
             Bytes => Ok(kernel("||", [lit("\\x"), call("hex", [value.expr])], TEXT)),
@@ -233,7 +233,7 @@ impl Postgres {
             List(_) => text("_pg_array_text", each(value, &|element| self.output(element))?),
             SqlType::Struct(_) => Err(no_text(&value)),
             ty if is_timestamp(ty) && *ty != Date => Ok(self.print_timestamp(value, false)),
-            _ => classic::cast(value, &TEXT),
+            _ => engine::cast(value, &TEXT),
         }
     }
 

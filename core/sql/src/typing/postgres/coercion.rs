@@ -1,6 +1,6 @@
 //! Implicit conversions: of arguments, and of values that are compared or chosen among.
 
-use super::super::{self as classic, Typed, decimals, literal, physical};
+use super::super::{self as engine, Typed, decimals, literal, physical};
 use super::time::{interval_length, is_timestamp, micros};
 use super::{constant_int, kernel, list_of, mismatch, number, type_name};
 use crate::Postgres;
@@ -25,7 +25,7 @@ impl Postgres {
             (List(of), List(_)) if **of == Null => true,
             (PgUuid, SqlType::String) => true,
             // A loaded column is JSON if its values have several types.
-            (Json, SqlType::String | Int | Float) => return classic::cast(value, to),
+            (Json, SqlType::String | Int | Float) => return engine::cast(value, to),
             (from, _) => from == to,
         };
         if widens || is_untyped(&value) {
@@ -77,7 +77,7 @@ impl Postgres {
 
     /// The type of a column with these values.
     pub fn common_type(&self, values: &[Typed]) -> Result<SqlType> {
-        classic::common_type(&self.align(values.to_vec())?)
+        engine::common_type(&self.align(values.to_vec())?)
     }
 
     /// Types a function that returns one of its arguments, or a list of them.
@@ -91,7 +91,7 @@ impl Postgres {
                 let first = values[0].clone();
                 self.case(vec![(self.compare("=", values)?, literal(Scalar::Null))], Some(first))
             }
-            _ => classic::call(function, values),
+            _ => engine::call(function, values),
         }
     }
 
@@ -99,7 +99,7 @@ impl Postgres {
         let (conditions, mut values): (Vec<_>, Vec<_>) = when.into_iter().unzip();
         values.extend(otherwise);
         let mut values = self.align(values)?.into_iter();
-        classic::case(conditions.into_iter().zip(&mut values).collect(), values.next())
+        engine::case(conditions.into_iter().zip(&mut values).collect(), values.next())
     }
 
     pub(super) fn compare(&self, function: &str, values: Vec<Typed>) -> Result<Typed> {

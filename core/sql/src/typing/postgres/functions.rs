@@ -1,9 +1,9 @@
-//! Selects the rule for a call. A name of PostgreSQL's never reaches a classic function, unless
-//! both have the same meaning.
+//! Selects the rule for a call. A name of PostgreSQL's never reaches a function of the engine,
+//! unless both have the same meaning.
 
-use super::super::{self as classic, Typed};
+use super::super::{self as engine, Typed};
 use super::coercion::is_untyped;
-use super::time::{from_classic, of_micros, to_classic};
+use super::time::{from_engine, of_micros, to_engine};
 use super::types::WHOLE_NUMERIC;
 use super::{arithmetic, arrays, each, json, list_of, strings, time_functions, type_name};
 use crate::Postgres;
@@ -24,7 +24,7 @@ const TABLES: [&[Definition]; 5] = [
     arrays::DEFINITIONS,
 ];
 
-/// The classic functions that PostgreSQL has with the same meaning.
+/// The engine's functions that PostgreSQL has with the same meaning.
 #[rustfmt::skip]
 const SHARED: &[&str] = &[
     "abs", "acos", "ascii", "asin", "atan", "atan2", "bit_length", "btrim", "cbrt", "char_length",
@@ -38,7 +38,7 @@ const SHARED: &[&str] = &[
 /// Those that it has with another one, and which have no definition here.
 const CONFLICTING: [&str; 4] = ["current_time", "position", "strip", "timestamp"];
 
-/// The classic functions that read a field of a local time.
+/// The engine's functions that read a field of a local time.
 #[rustfmt::skip]
 const LOCAL_FIELDS: &[&str] = &[
     "year", "quarter", "month", "week", "day", "dayofweek", "dayofyear", "weekday", "isodow",
@@ -90,7 +90,7 @@ impl Postgres {
 
         match (functions::canonical(name), args.len()) {
             // Unlike the operator, it never truncates.
-            _ if name == "divide" => self.classic_call(name, args),
+            _ if name == "divide" => self.engine_call(name, args),
             ("+" | "-" | "*" | "/" | "%", 2) => {
                 self.arithmetic(functions::canonical(name), args.remove(0), args.remove(0))
             }
@@ -107,13 +107,13 @@ impl Postgres {
             _ if CONFLICTING.contains(&name) => Err(no_signature(name, &args)),
             _ if SHARED.contains(&name) => match args.iter().find(|arg| !arg.ty.is_physical()) {
                 Some(_) => Err(no_signature(name, &args)),
-                None => classic::call(name, args),
+                None => engine::call(name, args),
             },
-            _ => self.classic_call(name, args),
+            _ => self.engine_call(name, args),
         }
     }
 
-    fn classic_call(&self, name: &str, args: Vec<Typed>) -> Result<Typed> {
+    fn engine_call(&self, name: &str, args: Vec<Typed>) -> Result<Typed> {
         const GENERIC: [&str; 7] =
             ["is_null", "is_not_null", "named_struct", "map_of", "typeof", "try", "nvl2"];
         let is_nested = |arg: &Typed| {
@@ -121,7 +121,7 @@ impl Postgres {
                 || matches!(&arg.expr, Expr::Call { name, .. } if name == lambda::LAMBDA)
         };
         if GENERIC.contains(&functions::canonical(name)) || args.iter().any(is_nested) {
-            return classic::call(name, args);
+            return engine::call(name, args);
         }
 
         let is_local = LOCAL_FIELDS.contains(&functions::canonical(name));
@@ -129,9 +129,9 @@ impl Postgres {
             SqlType::Timestamp | SqlType::PgTimestampTz if is_local && !self.is_utc() => {
                 of_micros(self.local(arg), &SqlType::Timestamp)
             }
-            _ => to_classic(arg),
+            _ => to_engine(arg),
         };
-        classic::call(name, args.into_iter().map(convert).collect()).map(from_classic)
+        engine::call(name, args.into_iter().map(convert).collect()).map(from_engine)
     }
 
     /// None if the arguments do not fit, and an error if only a literal's text does not.
@@ -175,22 +175,22 @@ impl Postgres {
     }
 }
 
-/// The operators and functions that DataFusion has with PostgreSQL's meaning, and the classic
-/// library lacks. A classic query gets these where it cannot have DataFusion's.
+/// The operators and functions that DataFusion has with PostgreSQL's meaning, and the engine
+/// lacks. A classic view gets these where it cannot have DataFusion's.
 pub fn is_borrowed(name: &str) -> bool {
     ["~*", "!~*", "&", "|", "<<", ">>", "@>", "<@", "&&", "regexp_match"].contains(&name)
 }
 
 /// Types such a call. The same applies to a series of times.
 pub fn borrowed_call(name: &str, args: Vec<Typed>) -> Result<Typed> {
-    let value = Postgres::default().call(name, args.into_iter().map(from_classic).collect())?;
+    let value = Postgres::default().call(name, args.into_iter().map(from_engine).collect())?;
     match value.ty {
-        SqlType::List(_) => each(value, &|element| Ok(to_classic(element))),
-        _ => Ok(to_classic(value)),
+        SqlType::List(_) => each(value, &|element| Ok(to_engine(element))),
+        _ => Ok(to_engine(value)),
     }
 }
 
-/// `json_typeof` is `jsonb_typeof`. The classic functions that begin with `json_` stay as they are.
+/// `json_typeof` is `jsonb_typeof`. The engine's functions that begin with `json_` stay as they are.
 fn with_jsonb(name: &str) -> String {
     let twin = name.replacen("json", "jsonb", 1);
     if definitions(&twin).next().is_some() { twin } else { name.to_owned() }

@@ -1,6 +1,6 @@
 //! The operators and functions of `jsonb`, which `json` is another name for.
 
-use super::super::{self as classic, Typed, physical};
+use super::super::{self as engine, Typed, physical};
 use super::functions::Definition;
 use super::functions::Parameter::{Any, Bool, Int, Json, More, Text, Texts};
 use super::time::is_timestamp;
@@ -26,7 +26,7 @@ pub(super) const DEFINITIONS: &[Definition] = &[
     (&["?", "jsonb_exists"], &[Json, Text], |pg, mut a| {
         let is_given = physical::call("is_not_null", vec![a[1].clone()])?;
         a = with_path(pg, a)?;
-        classic::case(vec![(is_given, has(a, true)?)], None)
+        engine::case(vec![(is_given, has(a, true)?)], None)
     }),
     (&["?|", "jsonb_exists_any"], &[Json, Texts], |_, a| has(a, false)),
     (&["?&", "jsonb_exists_all"], &[Json, Texts], |_, a| has(a, true)),
@@ -38,7 +38,7 @@ pub(super) const DEFINITIONS: &[Definition] = &[
     (&["_json_delete"], &[Json, Int], |pg, a| pg.call("#-", with_path(pg, a)?)),
     (&["#-"], &[Json, Texts], |_, a| physical::call("_pg_json_remove_path", a)),
     (&["jsonb_set"], &[Json, Texts, Json], |pg, mut a| {
-        a.push(classic::literal(true.into()));
+        a.push(engine::literal(true.into()));
         pg.call("jsonb_set", a)
     }),
     (&["jsonb_set"], &[Json, Texts, Json, Bool], |_, a| physical::call("_pg_json_set", a)),
@@ -59,8 +59,8 @@ pub(super) const DEFINITIONS: &[Definition] = &[
         Ok(kernel("_pg_json_object", [json_list(pg, a)?], JSON))
     }),
     (&["row"], &[More], |_, a| {
-        let named = |(value, n): (Typed, u32)| [classic::literal(format!("f{n}").into()), value];
-        classic::call("named_struct", a.into_iter().zip(1..).flat_map(named).collect())
+        let named = |(value, n): (Typed, u32)| [engine::literal(format!("f{n}").into()), value];
+        engine::call("named_struct", a.into_iter().zip(1..).flat_map(named).collect())
     }),
     (&["_pairs_to_jsonb"], &[Any], |_, a| {
         physical::call("_pg_json_object", vec![physical::call("flatten", a)?])
@@ -88,7 +88,7 @@ fn with_path(pg: &Postgres, mut args: Vec<Typed>) -> Result<Vec<Typed>> {
 }
 
 fn has(mut args: Vec<Typed>, needs_all: bool) -> Result<Typed> {
-    args.push(classic::literal(needs_all.into()));
+    args.push(engine::literal(needs_all.into()));
     physical::call("_pg_json_has", args)
 }
 
@@ -115,7 +115,7 @@ impl Postgres {
                 // NaN and the infinities become strings.
                 let text = self.text(value)?;
                 let number =
-                    classic::casts::uncounted(kernel("_pg_json", [text.expr.clone()], JSON));
+                    engine::casts::uncounted(kernel("_pg_json", [text.expr.clone()], JSON));
                 kernel("coalesce", [number.expr, quoted(text).expr], JSON)
             }
             &super::types::NUMERIC => kernel("_pg_json", [self.text(value)?.expr], JSON),
@@ -131,11 +131,11 @@ impl Postgres {
                 value.check_copies("to_jsonb", members.len() + 1)?;
                 let mut pairs = Vec::new();
                 for (name, _) in members {
-                    let name = classic::literal(name.as_str().into());
+                    let name = engine::literal(name.as_str().into());
                     pairs.extend([name.clone(), self.subscript(value.clone(), name)?]);
                 }
                 let is_given = physical::call("is_not_null", vec![value.clone()])?;
-                classic::case(vec![(is_given, self.call("jsonb_build_object", pairs)?)], None)?
+                engine::case(vec![(is_given, self.call("jsonb_build_object", pairs)?)], None)?
             }
             ty if is_timestamp(ty) && *ty != SqlType::Date => {
                 quoted(self.print_timestamp(value, true))

@@ -1,7 +1,7 @@
 //! PostgreSQL's typing: an expression has the value that it has there, or is refused.
 //!
-//! A string literal takes the type that its place needs. A name that PostgreSQL lacks is a classic
-//! function, whose times are converted on the way in and out.
+//! A string literal takes the type that its place needs. A name that PostgreSQL lacks is a
+//! function of the engine, whose times are converted on the way in and out.
 //!
 //! `SqlType::Timestamp`, the type of event times and of classic tables, is a `timestamptz(3)` here.
 //! Comparisons and fixed shifts keep it, because windows, interval joins and scans recognize those.
@@ -19,7 +19,7 @@ mod types;
 
 pub use functions::{borrowed_call, is_borrowed, is_function};
 pub(super) use time::{elapsed, interval_length, of_micros, of_packed, packed};
-pub use time::{fixed_micros, from_classic, micros, to_classic};
+pub use time::{fixed_micros, from_engine, micros, to_engine};
 pub use types::{Modifier, Target, number, type_name};
 
 use super::{Typed, physical};

@@ -1,7 +1,7 @@
 //! The functions of strings, regular expressions and bytes.
 
 use super::super::literals::{int, string};
-use super::super::{self as classic, Typed, physical};
+use super::super::{self as engine, Typed, physical};
 use super::functions::Definition;
 use super::functions::Parameter::{Any, Bytes, Int, More, Text};
 use super::{each, evaluate, kernel, list_of};
@@ -81,8 +81,8 @@ pub(super) const DEFINITIONS: &[Definition] = &[
     }),
     (&["convert_to"], &[Text, Text], |_, a| recode(a, &SqlType::Bytes)),
     (&["convert_from"], &[Bytes, Text], |_, a| recode(a, &TEXT)),
-    (&["sha256"], &[Bytes], |_, a| classic::call("sha256", a)),
-    (&["sha512"], &[Bytes], |_, a| classic::call("sha512", a)),
+    (&["sha256"], &[Bytes], |_, a| engine::call("sha256", a)),
+    (&["sha512"], &[Bytes], |_, a| engine::call("sha512", a)),
 ];
 
 fn outputs(pg: &Postgres, values: Vec<Typed>) -> Result<Vec<Typed>> {
@@ -93,7 +93,7 @@ fn outputs(pg: &Postgres, values: Vec<Typed>) -> Result<Vec<Typed>> {
 fn split(args: Vec<Typed>) -> Result<Typed> {
     let characters = physical::call("split", vec![args[0].clone(), string("")])?;
     let has_none = physical::call("is_null", vec![args[1].clone()])?;
-    classic::case(vec![(has_none, characters)], Some(physical::call("_pg_split", args)?))
+    engine::case(vec![(has_none, characters)], Some(physical::call("_pg_split", args)?))
 }
 
 /// A text and its pattern in the engine's syntax. A third argument replaces `flags`.
@@ -153,5 +153,5 @@ fn recode(mut args: Vec<Typed>, to: &SqlType) -> Result<Typed> {
     if !args[1].text().is_some_and(|name| name.replace('-', "").eq_ignore_ascii_case("utf8")) {
         return Err(Error::invalid_arg("the encoding must be 'UTF8'"));
     }
-    classic::cast(args.remove(0), to)
+    engine::cast(args.remove(0), to)
 }

@@ -1,6 +1,6 @@
 //! The forms in which times and intervals are computed, and their arithmetic.
 
-use super::super::{self as classic, Typed};
+use super::super::{self as engine, Typed};
 use super::coercion::{is_untyped, read_number};
 use super::{constant_int, evaluate, kernel, null, type_name};
 use crate::Postgres;
@@ -91,8 +91,8 @@ pub fn fixed_micros(value: &Typed) -> Option<i64> {
     constant_interval(value).filter(|interval| interval.months == 0).map(Interval::length)
 }
 
-/// Converts a value of a classic table or function.
-pub fn from_classic(value: Typed) -> Typed {
+/// Converts a value of a classic table, or of a function of the engine.
+pub fn from_engine(value: Typed) -> Typed {
     match value.ty {
         SqlType::Duration | SqlType::FractionalDuration => {
             elapsed(call("*", [value.expr, lit(1000)]).cast(Type::Int))
@@ -102,18 +102,18 @@ pub fn from_classic(value: Typed) -> Typed {
     }
 }
 
-/// Converts a value for a classic query or function, which have milliseconds.
-pub fn to_classic(value: Typed) -> Typed {
+/// Converts a value for the engine's functions and builders, which have milliseconds.
+pub fn to_engine(value: Typed) -> Typed {
     match value.ty {
         PgTimestamp | PgTimestampTz => {
             let is_instant = value.ty == PgTimestampTz;
             let time = of_micros(micros(value), &Timestamp);
             let ms = constant_int(&time.expr.clone().cast(Type::Int));
-            ms.map_or(time, |ms| classic::literal(Scalar::Timestamp(ms))).with_instant(is_instant)
+            ms.map_or(time, |ms| engine::literal(Scalar::Timestamp(ms))).with_instant(is_instant)
         }
         PgInterval => {
             let literal = constant_interval(&value)
-                .and_then(|i| classic::typed_literal(&SqlType::Interval, &i.to_string()).ok());
+                .and_then(|i| engine::typed_literal(&SqlType::Interval, &i.to_string()).ok());
             literal.unwrap_or_else(|| Typed::of_packed(call("_interval", [value.expr])))
         }
         _ => value,
@@ -153,7 +153,7 @@ impl Postgres {
             | (Int | Float | SqlType::Decimal { .. }, "*", PgInterval) => {
                 return self.time_arithmetic(operator, b, a);
             }
-            (Date, "+" | "-", Int) => classic::call(operator, vec![a, b])?,
+            (Date, "+" | "-", Int) => engine::call(operator, vec![a, b])?,
             (Date, "-", Date) => {
                 // A difference of day numbers lets a view compare an age with the clock.
                 let days = |date: Typed| {

@@ -1,6 +1,6 @@
 //! The functions of dates, times and intervals.
 
-use super::super::{self as classic, Typed, dates, literal, physical};
+use super::super::{self as engine, Typed, dates, literal, physical};
 use super::functions::Definition;
 use super::functions::Parameter::{
     Any, Date, Float, Instant, Int, Interval, Local, LocalOrDate, Text,
@@ -144,7 +144,7 @@ fn truncate(mut args: Vec<Typed>, zone: Expr, ty: &SqlType) -> Result<Typed> {
 fn truncate_instant(pg: &Postgres, args: Vec<Typed>) -> Result<Typed> {
     if pg.is_utc() && args[1].ty == SqlType::Timestamp {
         let unit = literal(unit(&args[0])?.into());
-        if let Ok(truncated) = classic::call("date_trunc", vec![unit, args[1].clone()]) {
+        if let Ok(truncated) = engine::call("date_trunc", vec![unit, args[1].clone()]) {
             return Ok(truncated);
         }
     }
