@@ -512,7 +512,17 @@ impl Pass<'_, '_> {
         let sign = if shift_ms < 0 { Token::Minus } else { Token::Plus };
         let tokens = match shift_ms {
             0 => vec![column],
-            ms => vec![Token::LParen, column, sign, number(ms.abs()), Token::RParen],
+            ms => {
+                let interval = Token::SingleQuotedString(format!("{} milliseconds", ms.abs()));
+                vec![
+                    Token::LParen,
+                    column,
+                    sign,
+                    Token::make_keyword("INTERVAL"),
+                    interval,
+                    Token::RParen,
+                ]
+            }
         };
         self.standard.extend(tokens.into_iter().map(|token| TokenWithSpan { token, span }));
         Ok(true)

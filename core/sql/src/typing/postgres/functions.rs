@@ -190,7 +190,7 @@ pub fn borrowed_call(name: &str, args: Vec<Typed>) -> Result<Typed> {
     }
 }
 
-/// `json_typeof` is `jsonb_typeof`. The engine's functions that begin with `json_` stay as they are.
+/// `json_typeof` is `jsonb_typeof`. The engine's functions with `json_` stay as they are.
 fn with_jsonb(name: &str) -> String {
     let twin = name.replacen("json", "jsonb", 1);
     if definitions(&twin).next().is_some() { twin } else { name.to_owned() }
