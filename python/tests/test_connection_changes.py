@@ -183,11 +183,11 @@ def test_an_upsert_can_assign_the_key_to_itself(db):
 
 def test_no_insert_bypasses_a_constraint(db):
     db.execute("CREATE TABLE t (n int CHECK (n > 0)); CREATE TABLE source (n int)")
-    for insert in [
-        "INSERT INTO t SELECT n FROM source EMIT CHANGES",
-        "CREATE QUERY copy AS INSERT INTO t SELECT n FROM source",
+    for insert, why in [
+        ("INSERT INTO t SELECT n FROM source EMIT CHANGES", "needs a name"),
+        ("CREATE QUERY copy AS INSERT INTO t SELECT n FROM source", "would bypass the defaults"),
     ]:
-        with pytest.raises(dbapi.ProgrammingError, match="would bypass the defaults and"):
+        with pytest.raises(dbapi.ProgrammingError, match=why):
             db.execute(insert)
     assert db.execute("SELECT * FROM t").fetchall() == []
 

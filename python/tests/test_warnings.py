@@ -105,11 +105,13 @@ def test_a_cell_reports_dropped_records_once(
     pytest.importorskip("IPython")
     monkeypatch.setenv("IPYTHONDIR", str(tmp_path))
     code = f"""
+import sys
 from IPython.core.interactiveshell import InteractiveShell
 shell = InteractiveShell.instance()
 shell.run_line_magic("load_ext", "wellhead")
 shell.run_line_magic("wellhead", servers)
-shell.run_cell_magic("wellhead", "", "SELECT * FROM '{damaged_file}' {LENIENT}")
+shown = shell.run_cell_magic("wellhead", "", "SELECT * FROM '{damaged_file}' {LENIENT}")
+print(shown, file=sys.stderr)
 """
     assert program(code).count(damaged_file.name) == 1
 
