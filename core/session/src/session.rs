@@ -122,6 +122,7 @@ impl Session {
                 all.extend(rows);
             }
         }
+        all.sort();
         sink.listing(["name", "what"], all)
     }
 
