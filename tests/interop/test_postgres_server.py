@@ -339,8 +339,8 @@ def test_statements_of_the_engine_itself(db):
 
 
 def test_a_temporary_declaration_belongs_to_its_session(node, db):
-    command(node, "produce readings", '{"celsius": 20}\n{"celsius": 22}\n')
-    created = db.execute("CREATE TEMPORARY STREAM mine (celsius integer) WITH (topic = 'readings')")
+    command(node, "produce weather", '{"celsius": 20}\n{"celsius": 22}\n')
+    created = db.execute("CREATE TEMPORARY STREAM mine (celsius integer) WITH (topic = 'weather')")
     assert created.statusmessage == "CREATE STREAM"
     query = "SELECT sum(celsius) FROM mine"
     assert db.execute(query).fetchone() == (42,)

@@ -1,9 +1,9 @@
 //! Binds the expressions whose syntax has another meaning in a stored classic view, and gives
 //! columns PostgreSQL's names. `typing::postgres` has the meaning of calls.
 
-use super::Binder;
 use super::naming::function_name;
 use super::scope::Visibility;
+use super::{Binder, Mode};
 use crate::syntax::{name_parts, unnested};
 use crate::typing::postgres::{self, Target};
 use crate::typing::{self, Typed};
@@ -182,8 +182,10 @@ impl<'a> Binder<'a> {
             value = match step {
                 AccessExpr::Subscript(Subscript::Index { index }) => {
                     let index = self.expr(index)?;
+                    // Tools read `pg_catalog` once, and its vectors start at 0.
                     if let (SqlType::List(_), Expr::Lit(Scalar::Int(n @ ..1))) =
                         (&value.ty, &index.expr)
+                        && self.mode == Mode::Continuous
                     {
                         self.warn(format!("[{n}] is always null, because arrays start at 1"));
                     }
