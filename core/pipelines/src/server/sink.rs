@@ -5,6 +5,7 @@ use super::session::Session;
 use crate::catalog::{Object, Work, to_stored};
 use crate::protocol::{Status, try_again};
 use serde::Deserialize;
+use std::collections::BTreeMap;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::{Identity, Operation};
@@ -14,9 +15,10 @@ use wellhead_sinks::{
     Environment, Inspector, Relation, RelationDetails, RunningSink, Sink, TopicOffsets,
 };
 use wellhead_sql::parse_query;
+use wellhead_sql::plan::rewrite;
 use wellhead_sql::syntax::Statement;
 use wellhead_streams::expr::{Expr, PSEUDO};
-use wellhead_streams::plan::{NodeOp, Source};
+use wellhead_streams::plan::{NodeOp, Plan, Source};
 use wellhead_streams::run::CleanupPolicy;
 use wellhead_streams::run::admin::Applications;
 use wellhead_streams::sql;
@@ -173,16 +175,29 @@ fn details(catalog: &sql::Catalog, name: &str, source: &Source) -> Result<Relati
     }
     let select = format!("SELECT * FROM \"{}\" EMIT CHANGES", name.replace('"', "\"\""));
     let plan = execute(&mut catalog.clone(), &Statement::Select(parse_query(&select)?))?.plan;
-    let selected = plan.nodes.iter().flat_map(|node| match &node.op {
-        NodeOp::Select { columns, .. } => &columns[..],
-        _ => &[],
-    });
+    let selected = selected_values(&plan);
     for (column, _) in computed {
-        let found = selected.clone().find(|(name, _)| *name == column);
-        let found = found.filter(|(_, value)| reads_only_metadata(value));
-        details.metadata_columns.push(found.ok_or_else(|| is_computed(name))?.clone());
+        let value = selected.get(&column).filter(|value| reads_only_metadata(value));
+        details.metadata_columns.push((column, value.ok_or_else(|| is_computed(name))?.clone()));
     }
     Ok(details)
+}
+
+/// The columns that a chain of projections computes, as expressions of its source.
+fn selected_values(plan: &Plan) -> BTreeMap<String, Expr> {
+    let mut values = BTreeMap::new();
+    for node in &plan.nodes {
+        let NodeOp::Select { columns, .. } = &node.op else { continue };
+        let mut columns = columns.clone();
+        for (_, value) in &mut columns {
+            rewrite(value, &mut |part| match part {
+                Expr::Col(name) => values.get(name).cloned(),
+                _ => None,
+            });
+        }
+        values.extend(columns);
+    }
+    values
 }
 
 fn reads_only_metadata(value: &Expr) -> bool {
