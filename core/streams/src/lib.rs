@@ -30,24 +30,19 @@ pub mod ops {
         AnyError, BatchedFn, CallReason, ChunkFn, Clock, Counters, ForeachFn, Functions, MapFn,
         ProcessFn, Processor, ProcessorOutput, State, batched,
     };
-    #[doc(hidden)]
-    pub use wellhead_streams_engine::{
-        compat::operators::{Cx, Operator, aggregate, build},
-        ops::{Materialize, Readers, SkippedRows, TableCodec},
-    };
 }
 
 /// The logical plan (topology), which all language bindings and SQL build.
 pub mod plan {
-    #[doc(hidden)]
-    pub use wellhead_streams_plan::JsonText;
-    pub use wellhead_streams_plan::released::{Checked, CheckedNode, Node, NodeKind, NodeOp, Plan};
     pub use wellhead_streams_plan::{
         Agg, Aggregate, Diff, Edge, Emit, FRACTIONAL_MS, Frame, FrameBound, FrameExclusion, How,
         Join, Kind, NodeId, OrderBy, Over, OverFunction, POSITION, ROW_ID, Rank, RankFunction,
         Sink, Source, SourceKind, StoreSpec, Subtopology, TimeAttribute, UnboundedJoin, Unnest,
         WINDOW_END, WINDOW_START, Window, WindowFrame,
     };
+    pub use wellhead_streams_plan::{Checked, Plan};
+    #[doc(hidden)]
+    pub use wellhead_streams_plan::{CheckedNode, JsonText, Node, NodeKind, NodeOp};
 }
 
 /// The compiler behind `Builder::sql`, for the other crates.

@@ -12,7 +12,7 @@ use crate::evolve::{self, StoreChange};
 use crate::headers::{Header, Headers};
 use crate::keys::Keys;
 use crate::ops::{Counters, Functions};
-use crate::plan::{Checked, Kind, NodeOp, released};
+use crate::plan::{Checked, Kind, NodeOp, Plan};
 use crate::types::nearest;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -47,13 +47,13 @@ pub struct TestDriver {
 
 impl TestDriver {
     /// A driver in which every topic has one partition. The wall clock begins at 0.
-    pub fn new(plan: &released::Plan, functions: Functions) -> Result<TestDriver> {
+    pub fn new(plan: &Plan, functions: Functions) -> Result<TestDriver> {
         Self::with_partitions(plan, functions, &BTreeMap::new())
     }
     /// Like `new`, with partition counts for source topics. Fails with UNKNOWN_TOPIC_OR_PART for a
     /// topic that the plan does not read.
     pub fn with_partitions(
-        plan: &released::Plan,
+        plan: &Plan,
         functions: Functions,
         partitions: &BTreeMap<String, i32>,
     ) -> Result<TestDriver> {
@@ -62,12 +62,12 @@ impl TestDriver {
         Ok(driver)
     }
     pub(crate) fn open(
-        plan: &released::Plan,
+        plan: &Plan,
         functions: Functions,
         partitions: &BTreeMap<String, i32>,
         options: EngineOptions,
     ) -> Result<TestDriver> {
-        TestDriver::of(Checked::of(plan)?, functions, partitions, options)
+        TestDriver::of(plan.check()?, functions, partitions, options)
     }
     pub(crate) fn of(
         plan: Checked,
@@ -293,7 +293,7 @@ impl TestDriver {
     /// Simulates a restart from the changelogs directly after a commit. If the plan was edited, its
     /// state is migrated. The driver keeps no input, so an edit that needs a rebuild is an error; a
     /// store that is only added starts empty, with a warning.
-    pub fn restart(&mut self, plan: &released::Plan, functions: Functions) -> Result<()> {
+    pub fn restart(&mut self, plan: &Plan, functions: Functions) -> Result<()> {
         let mut next =
             TestDriver::open(plan, functions, &self.partition_counts, self.options.clone())?;
         self.engine.drain(&mut |_, _, _, _| {});

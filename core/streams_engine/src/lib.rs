@@ -41,7 +41,7 @@ use {
     expr::Expr,
     format::Format,
     keys::Keys,
-    plan::released::Plan,
+    plan::Plan,
     types::{Schema, Type},
     wellhead_base::{Code, Result},
     wellhead_expr::Decimal,

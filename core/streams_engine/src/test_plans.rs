@@ -4,7 +4,7 @@ use crate::expr::{Expr, col};
 use crate::format::Format;
 use crate::plan::{
     Agg, Aggregate, Emit, How, JoinRules, JsonText, NodeId, NodeOp, Plan, Sink, Source,
-    UnboundedJoin, Window, released,
+    UnboundedJoin, Window,
 };
 use crate::types::{Field, Type};
 use serde_json::json;
@@ -45,7 +45,7 @@ pub trait TestPlan {
     fn sink(&mut self, input: NodeId, key_format: Option<Format>);
 }
 
-impl TestPlan for released::Plan {
+impl TestPlan for Plan {
     fn source(&mut self, topic: &str, kind: &str, ty: &Type) -> NodeId {
         let [k, g, v] = [("k", ty), ("g", ty), ("v", &Type::Int)]
             .map(|(name, ty)| Field::new(name, ty.clone()));
@@ -53,14 +53,11 @@ impl TestPlan for released::Plan {
         if *ty == Type::Bytes {
             source["key_format"] = json!(Format::Raw);
         }
-        self.push(
-            released::NodeOp::Source(Source::from_json_text(&source.to_string()).unwrap()),
-            Vec::new(),
-        )
+        self.push(NodeOp::Source(Source::from_json_text(&source.to_string()).unwrap()), Vec::new())
     }
 
     fn then(&mut self, input: NodeId, op: NodeOp) -> NodeId {
-        Plan::edit(self, |plan| plan.push_standard(op, vec![input]))
+        self.push_standard(op, vec![input])
     }
 
     fn with(&mut self, input: NodeId, columns: &[(&str, &str)]) -> NodeId {
@@ -93,7 +90,7 @@ impl TestPlan for released::Plan {
             self.then(input, NodeOp::SelectKey { columns: vec![("g".to_owned(), col("g"))] })
         });
         let join = UnboundedJoin { how, condition: condition.map(e), ..UnboundedJoin::default() };
-        let joined = Plan::edit(self, |plan| plan.push_join(join, rules, inputs));
+        let joined = self.push_join(join, rules, inputs);
         self.with(joined, &[("found", "CAST(_has_right AS int)")])
     }
 

@@ -3,7 +3,7 @@
 use crate::build::*;
 use crate::engine::EngineOptions;
 use crate::ops::{Clock, Functions, Processor, State};
-use crate::plan::released::Plan;
+use crate::plan::Plan;
 use crate::plan::{Emit, How};
 use crate::state::spill::MemoryBudget;
 use crate::{Result, TestDriver, Type};

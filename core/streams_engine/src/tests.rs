@@ -4,8 +4,7 @@ use crate::build::*;
 use crate::driver::{Record, TestDriver};
 use crate::engine::{Engine, EngineOptions, InputBatch, RepartitionMode, TaskId};
 use crate::ops::Functions;
-use crate::plan::Checked;
-use crate::plan::released::Plan;
+use crate::plan::Plan;
 use crate::plan::{Emit, How};
 use crate::types::Type;
 use std::collections::BTreeMap;
@@ -245,7 +244,7 @@ fn a_group_retracts_only_emitted_results() {
             .agg(&[count("users"), sum("total", "most")])
             .to("out");
 
-        let plan = Arc::new(Checked::of(&b.plan().expect("a plan")).expect("it is right"));
+        let plan = Arc::new(b.plan().expect("a plan").check().expect("it is right"));
         let counts = BTreeMap::from([("clicks".to_owned(), 1)]);
         let mut e = Engine::new(
             plan,
@@ -416,7 +415,7 @@ fn partitions_of_a_backlog_stay_together_in_event_time() {
             .agg(&[count("c")])
             .to("out");
 
-        let plan = Arc::new(Checked::of(&b.plan().expect("a plan")).expect("it is right"));
+        let plan = Arc::new(b.plan().expect("a plan").check().expect("it is right"));
         let counts = BTreeMap::from([("clicks".to_owned(), 3)]);
         let mut e = Engine::new(
             plan,
@@ -560,7 +559,7 @@ fn a_filter_more_keeps_every_name_and_another_key_does_not() {
             s = s.filter("n > 0");
         }
         s.group_by(&[by]).agg(&[count("c")]).to("out");
-        Checked::of(&b.plan().expect("a plan")).expect("it is sound")
+        b.plan().expect("a plan").check().expect("it is sound")
     };
     let (plain, filtered, other) = (plan(false, "user"), plan(true, "user"), plan(false, "n"));
     let d = filtered.diff(&plain);

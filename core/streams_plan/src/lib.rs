@@ -1,14 +1,10 @@
 //! The plans of stream processing. SQL and the builders make a logical [`Plan`], and
 //! [`Plan::check`] derives the physical plan, [`Checked`], which the engine runs.
-//!
-//! Both are private to Wellhead's crates and may change. Programs, bindings and stored data have
-//! the frozen types of [`released`]; `compat` converts between the two.
 
 pub mod agg;
 mod check;
 mod checked;
 mod clock_filter;
-mod compat;
 mod compose;
 mod decode;
 mod describe;
@@ -22,6 +18,7 @@ pub mod properties;
 mod relational;
 mod rules;
 mod sink_columns;
+mod stored;
 mod versioning;
 mod warnings;
 
@@ -32,7 +29,6 @@ pub use checked::{
     Checked, CheckedNode, Edge, Kind, NodeKind, StoreSpec, Subtopology, WINDOW_END, WINDOW_START,
 };
 pub use clock_filter::{ClockFilter, Comparison};
-pub use compat::{JsonText, released};
 pub use decode::{BadRecords, RecordDecoder};
 pub use describe::{Diff, format_duration};
 pub use frame::{FrameBound, FrameExclusion, WindowFrame};
@@ -47,6 +43,7 @@ pub use relational::{
 };
 pub use rules::{JoinRules, Matches, Rules, null_key};
 pub use sink_columns::{sink_columns, sink_key_format};
+pub use stored::JsonText;
 pub use versioning::INPUT_TIME_HEADER;
 
 use wellhead_expr::{expr, headers, types};

@@ -1,13 +1,21 @@
 //! The logical plan: a list of nodes, each of which reads earlier ones.
 //!
-//! Invariant: a node has the same id as in the released form, because programs keep node ids.
+//! Invariant: a node has the same id as in the plan's JSON, because programs keep node ids.
 
+use crate::stored::StoredPlan;
 use crate::{JoinRules, NodeOp, Rules, Sink, Source, UnboundedJoin};
+use serde::{Deserialize, Serialize};
 
 pub type NodeId = usize;
 
-#[derive(Clone, Debug, Default, PartialEq)]
+/// The logical plan (topology), which all language bindings and SQL build.
+///
+/// As JSON it is `{"nodes":[{"op":{"source":{...}},"inputs":[]}, ...]}`. A node's inputs are the
+/// indexes of earlier nodes.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(from = "StoredPlan", into = "StoredPlan")]
 pub struct Plan {
+    #[doc(hidden)]
     pub nodes: Vec<Node>,
 }
 
@@ -122,6 +130,18 @@ impl Plan {
     fn add_after_marker(&mut self, mut node: Node) -> NodeId {
         node.inputs[0] = self.push(NodeOp::Marker, vec![node.inputs[0]]);
         self.add(node)
+    }
+
+    /// The plan as release 0.3 made it of the same statements, for tests of stored plans.
+    #[doc(hidden)]
+    pub fn with_released_rules(&self) -> Plan {
+        let untagged = |node: &Node| Node {
+            rules: Rules::KafkaStreams,
+            is_proctime: false,
+            date_columns: Vec::new(),
+            ..node.clone()
+        };
+        Plan { nodes: self.nodes.iter().map(untagged).collect() }
     }
 
     /// How long a sink's topic keeps replaced rows.

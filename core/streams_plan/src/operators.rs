@@ -1,8 +1,7 @@
 //! The operators of a logical plan, and their definitions.
 //!
-//! [`NodeOp`] is private and may grow. The structs that it holds are released, so a new option of
-//! an existing operator is a field of [`crate::Node`]. `compat` must encode that field, or it is
-//! lost when a builder returns its plan.
+//! Plans are stored, so `stored` must encode each new operator, and each new field of
+//! [`crate::Node`]. Otherwise an earlier release would ignore it, or it is lost.
 //!
 //! The compiler does not find every match that a new operator needs. Unless it is added to them:
 //! - `forwards_rows` in `properties.rs` and SQL's `Catalog::time_of` lose its event time column.
@@ -101,7 +100,7 @@ pub enum NodeOp {
     },
     ClockFilter(ClockFilter),
     /// Passes its input on, and gives its readers [`crate::Rules::Standard`]. It has no physical
-    /// node. It takes the node id in which the released form stores its reader's options.
+    /// node. It takes the node id in which the JSON stores its reader's options.
     #[serde(skip)]
     Marker,
     /// A node that a later version wrote. [`crate::Plan::check`] rejects it.

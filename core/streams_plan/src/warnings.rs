@@ -126,7 +126,7 @@ fn calls_log_without_base(expr: &Expr) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::released::Plan;
+    use crate::Plan;
     use serde_json::{Value, json};
 
     fn warnings(second: Value, op: Value, inputs: &[usize]) -> Vec<String> {

@@ -36,7 +36,7 @@ pub use relational::{OverWindow, Ranking, Sort, asc, desc};
 use crate::expr::Expr;
 use crate::format::{Format, Registered};
 use crate::plan::{
-    self, Agg, Aggregate, Emit, How, Join, NodeId, NodeOp, Plan, Sink, SourceKind, Window, released,
+    self, Agg, Aggregate, Emit, How, Join, NodeId, NodeOp, Plan, Sink, SourceKind, Window,
 };
 use crate::types::{Field, Type};
 use std::cell::RefCell;
@@ -55,7 +55,7 @@ impl IntoExpr for Expr {
 }
 impl IntoExpr for &str {
     fn into_expr(self) -> Result<Expr> {
-        Expr::parse(self)
+        Expr::parse_sql(self)
     }
 }
 
@@ -145,14 +145,14 @@ impl Builder {
     pub fn name(&self, name: &str, rows: &impl HasNode) -> Result<()> {
         let mut inner = self.0.borrow_mut();
         let BuilderState { plan, catalog, .. } = &mut *inner;
-        catalog.name(&plan.to_released(), name, rows.node_id())
+        catalog.name(plan, name, rows.node_id())
     }
     /// Looks up a stream or table by its SQL name.
     pub fn named(&self, name: &str) -> Result<Rows> {
         let id = {
             let mut inner = self.0.borrow_mut();
             let BuilderState { plan, catalog, .. } = &mut *inner;
-            catalog.node_in(plan, name)?.0
+            catalog.node(plan, name)?.0
         };
         self.rows(id)
     }
@@ -166,7 +166,7 @@ impl Builder {
         })
     }
     /// Validates and returns the plan, or the first error.
-    pub fn plan(&self) -> Result<released::Plan> {
+    pub fn plan(&self) -> Result<Plan> {
         let inner = self.0.borrow();
         if let Some(e) = &inner.error {
             return Err(e.clone());
@@ -174,7 +174,7 @@ impl Builder {
         let mut plan = inner.plan.clone();
         plan.list_sink_columns();
         plan.check()?;
-        Ok(plan.to_released())
+        Ok(plan)
     }
 }
 

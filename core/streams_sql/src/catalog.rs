@@ -24,7 +24,7 @@ pub use views::{Definition, reads};
 use super::{Kind, backend, names};
 use crate::format::Format;
 use crate::logical_types::LogicalTypes;
-use crate::plan::{self, NodeId, NodeOp, Plan, Sink, Source, SourceKind, released};
+use crate::plan::{self, NodeId, NodeOp, Plan, Sink, Source, SourceKind};
 use crate::statement::select_all;
 use crate::types::{Field, Schema, nearest};
 use object::{CatalogObject, defined, object};
@@ -113,8 +113,7 @@ impl Catalog {
         Catalog::default()
     }
     /// Restores a catalog from its entries. Fails if an entry has neither a valid node nor a topic.
-    pub fn load(plan: &released::Plan, entries: Vec<Entry>) -> Result<Catalog> {
-        let plan = &Plan::from(plan);
+    pub fn load(plan: &Plan, entries: Vec<Entry>) -> Result<Catalog> {
         Catalog::restore(
             plan,
             entries.into_iter().map(|entry| (entry, EntryDetails::default())).collect(),
@@ -135,8 +134,7 @@ impl Catalog {
         self.objects.iter().map(|o| &o.entry)
     }
     /// Names a node of the plan.
-    pub fn name(&mut self, plan: &released::Plan, name: &str, node: NodeId) -> Result<()> {
-        let plan = &Plan::from(plan);
+    pub fn name(&mut self, plan: &Plan, name: &str, node: NodeId) -> Result<()> {
         self.check_name(name, false)?;
         let checked = plan.check()?;
         let entry = Entry {
@@ -178,10 +176,7 @@ impl Catalog {
         o
     }
     /// The plan node of a stream or table, which is created if necessary.
-    pub fn node(&mut self, plan: &mut released::Plan, name: &str) -> Result<(NodeId, Kind)> {
-        Plan::edit(plan, |plan| self.node_in(plan, name))
-    }
-    pub(crate) fn node_in(&mut self, plan: &mut Plan, name: &str) -> Result<(NodeId, Kind)> {
+    pub fn node(&mut self, plan: &mut Plan, name: &str) -> Result<(NodeId, Kind)> {
         self.register_sources(plan)?;
         if self.definition_of(name).is_some()
             && let QueryResult::Query(node) =
@@ -317,7 +312,7 @@ mod tests {
             let before = catalog.clone();
             let create = parse_one(&format!("CREATE STREAM s{i} (a int) WITH (topic = 't')"))
                 .expect("a statement");
-            catalog.execute(&mut released::Plan::default(), &create).expect("it holds");
+            catalog.execute(&mut Plan::default(), &create).expect("it holds");
             assert!(
                 catalog.objects.len() == i + 1
                     && before.objects.iter().zip(&catalog.objects).all(|(a, b)| Arc::ptr_eq(a, b))

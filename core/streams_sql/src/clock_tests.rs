@@ -1,6 +1,6 @@
 //! Materialized views that compare their rows with `now()`.
 
-use crate::plan::released::Plan;
+use crate::plan::Plan;
 use crate::{Catalog, OptimizerVersion, execute, execute_optimized};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -47,7 +47,7 @@ fn view(query: &str) -> Result<(Plan, Vec<String>)> {
 
 fn explain(query: &str) -> String {
     let (plan, _) = view(query).unwrap();
-    crate::plan::Checked::of(&plan).unwrap().explain()
+    plan.check().unwrap().explain()
 }
 
 /// Compares a view's column `n` with the model after each record, tick and restart.

@@ -2,7 +2,7 @@
 
 use super::{Session, run_json};
 use crate::parse_one;
-use crate::plan::released::{NodeOp, Plan};
+use crate::plan::{NodeOp, Plan};
 use serde_json::Value;
 use std::collections::{BTreeSet, HashSet};
 use wellhead_streams_engine::driver::TestDriver;
@@ -255,14 +255,14 @@ fn statements_keep_their_released_plans() {
         let got = wellhead_base::fnv::hash(&[plan.to_json().as_bytes()]);
 
         assert_eq!(format!("{got:016x}"), hash, "{text}: {}", plan.to_json());
-        assert_eq!(crate::plan::Plan::from(&plan).to_released(), plan, "{text}");
+        assert_eq!(Plan::from_json(&plan.to_json()).unwrap(), plan, "{text}");
     }
 }
 
 #[test]
 fn equivalent_statements_find_the_stores_of_classic_programs() {
     for (names, text) in pinned(include_str!("../../streams/vectors/released_stores.txt")) {
-        let plan = crate::plan::Checked::of(session(&text).plan()).unwrap();
+        let plan = session(&text).plan().check().unwrap();
         let stores = plan.nodes.iter().filter_map(|node| node.store.as_ref());
         let found: BTreeSet<&str> = stores.map(|store| &*store.name).collect();
         assert_eq!(found, names.split(',').collect(), "{text}");

@@ -3,7 +3,7 @@
 use crate::Session;
 use crate::build::Builder;
 use crate::expr::{Expr, Scalar, col};
-use crate::plan::released::{NodeOp, Plan};
+use crate::plan::{NodeOp, Plan};
 
 const UNION: &str = "SELECT n FROM a UNION ALL SELECT n FROM b";
 
@@ -16,7 +16,7 @@ fn plan(query: &str) -> Plan {
 }
 
 fn history(plan: &Plan) -> String {
-    let plan = crate::plan::Checked::of(plan).unwrap();
+    let plan = plan.check().unwrap();
     let history = plan.history_of(plan.leaves());
     plan.sources().filter(|(at, _)| history.contains(at)).map(|(_, s)| &*s.topic).collect()
 }

@@ -2,7 +2,7 @@
 
 use super::{Catalog, Entry, Kind, QueryResult};
 use crate::expr::{Signature, udf};
-use crate::plan::{self, NodeId, Plan, released};
+use crate::plan::{self, NodeId, Plan};
 use serde::{Deserialize, Serialize};
 use wellhead_base::{Code, Error, Result};
 use wellhead_sql::parse::{Grammar, parse_script};
@@ -10,7 +10,7 @@ use wellhead_sql::parse::{Grammar, parse_script};
 /// A catalog together with the plan that its statements build.
 #[derive(Clone, Default)]
 pub struct Session {
-    pub(crate) plan: released::Plan,
+    pub(crate) plan: Plan,
     pub(crate) catalog: Catalog,
 }
 
@@ -20,7 +20,7 @@ impl Session {
     }
     /// Continues an existing plan, with names for some of its nodes.
     pub fn on(
-        plan: released::Plan,
+        plan: Plan,
         names: impl IntoIterator<Item = (impl Into<String>, NodeId)>,
     ) -> Result<Session> {
         let entry = |(name, node): (_, NodeId)| Entry {
@@ -34,7 +34,7 @@ impl Session {
         Ok(Session { plan, catalog })
     }
     /// The plan of all statements so far.
-    pub fn plan(&self) -> &released::Plan {
+    pub fn plan(&self) -> &Plan {
         &self.plan
     }
     pub fn catalog(&self) -> &Catalog {
@@ -46,7 +46,7 @@ impl Session {
     }
     /// Executes a script and stops at the first error. Earlier statements stay in effect.
     pub fn run(&mut self, text: &str) -> Result<Vec<QueryResult>> {
-        Plan::edit(&mut self.plan, |plan| run(&mut self.catalog, plan, text))
+        run(&mut self.catalog, &mut self.plan, text)
     }
     /// The plan node and kind of a stream or table. The node is created if necessary.
     pub fn node(&mut self, name: &str) -> Result<(NodeId, Kind)> {
@@ -59,7 +59,7 @@ pub(crate) fn run(catalog: &mut Catalog, plan: &mut Plan, text: &str) -> Result<
     catalog.is_application = true;
     parse_script(text, Grammar::Application)?
         .iter()
-        .map(|s| catalog.execute_logged(plan, &s.statement).map_err(|e| s.position.annotate(&e)))
+        .map(|s| catalog.execute(plan, &s.statement).map_err(|e| s.position.annotate(&e)))
         .collect()
 }
 
@@ -84,7 +84,7 @@ struct SavedCatalog {
 
 #[derive(Serialize)]
 struct RunOutput<'a> {
-    plan: &'a released::Plan,
+    plan: &'a Plan,
     catalog: Vec<SavedEntry>,
     answers: Vec<ResultWithKind<'a>>,
 }
@@ -103,7 +103,7 @@ struct ResultWithKind<'a> {
 /// as `entries`, a schema registry URL as `registry` and [`Signature`]s as `functions`. Returns
 /// `{"plan":...,"catalog":[...],"answers":[...]}`.
 pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
-    let mut plan = Plan::from(&released::Plan::from_json(plan)?);
+    let mut plan = Plan::from_json(plan)?;
     let wrong =
         |e: serde_json::Error| Error::invalid_arg(format!("the catalog cannot be read: {e}"));
     let (entries, registry, functions): (Vec<SavedEntry>, _, _) = match catalog.trim() {
@@ -147,7 +147,7 @@ pub fn run_json(plan: &str, catalog: &str, text: &str) -> Result<String> {
         details: c.entry_details(e),
     };
     let output = RunOutput {
-        plan: &plan.to_released(),
+        plan: &plan,
         catalog: c.entries().map(saved).collect(),
         answers: answers.collect(),
     };

@@ -3,7 +3,7 @@
 use super::{QueryResult, Session, run_json};
 use crate::build::{Builder, Rows, Source, To};
 use crate::format::Format;
-use crate::plan::released::Plan;
+use crate::plan::Plan;
 use crate::types::Type;
 use arrow_array::Float64Array;
 use std::sync::Arc;

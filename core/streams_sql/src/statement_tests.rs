@@ -3,7 +3,7 @@
 
 use super::{Catalog, QueryResult, Session, run_json};
 use crate::parse_one;
-use crate::plan::released::{NodeOp, Plan};
+use crate::plan::{NodeOp, Plan};
 use wellhead_streams_engine::driver::TestDriver;
 use wellhead_streams_engine::ops::Functions;
 
@@ -239,7 +239,7 @@ fn a_csv_result_is_read_and_inserted_into_in_its_own_layout() {
     let (mut catalog, mut plan) = (session.catalog().clone(), Plan::default());
     catalog.detach();
     let script = "CREATE STREAM out AS SELECT * FROM c; INSERT INTO c SELECT k, n FROM s";
-    crate::plan::Plan::edit(&mut plan, |plan| super::run(&mut catalog, plan, script)).unwrap();
+    super::run(&mut catalog, &mut plan, script).unwrap();
     let mut driver = TestDriver::new(&plan, Functions::default()).unwrap();
     driver.pipe("s", None, Some(br#"{"k":"a","n":7,"at":5}"#), 5).unwrap();
     assert_eq!(driver.read_all("c")[0].value.as_deref().unwrap(), b"a,7");

@@ -266,7 +266,7 @@ pub fn load_plan(node: &Node, owner: &Identity, stored: &str) -> Result<Plan> {
     let plan: Plan = node.resolve(owner, stored)?;
     let registry = node.registry_for(owner).ok();
     let mut sinks = plan.nodes.iter().filter(|n| matches!(n.op, NodeOp::Sink(_)));
-    if sinks.any(|sink| uses_registry(&to_stored(sink, registry.as_deref()))) {
+    if sinks.any(|sink| uses_registry(&to_stored(&sink.op, registry.as_deref()))) {
         node.host.authorize(owner, Operation::Write, Kind::Topic, SCHEMAS_TOPIC)?;
     }
     Ok(plan)

@@ -27,7 +27,7 @@ use wellhead_streams_engine::advice::FrontEnd;
 use wellhead_streams_engine::engine::joined_tables;
 use wellhead_streams_engine::evolve::edit::reads_history;
 use wellhead_streams_engine::evolve::{self, StoreChange};
-use wellhead_streams_plan::{Checked, released};
+use wellhead_streams_plan::Checked;
 
 /// An application as the cluster knows it.
 #[derive(Clone, Debug, Serialize)]
@@ -254,12 +254,7 @@ impl Applications {
     /// Why this plan cannot continue from the application's state. The copy of a source table does
     /// not count, because the table still has its rows.
     #[doc(hidden)]
-    pub fn rebuild_reason(
-        &self,
-        application: &str,
-        plan: &released::Checked,
-    ) -> Result<Option<String>> {
-        let plan = &Checked::from(plan);
+    pub fn rebuild_reason(&self, application: &str, plan: &Checked) -> Result<Option<String>> {
         let ApplicationResources { committed, history, internal, .. } =
             find(self.connection(), application)?;
         let layouts = match history?.active(application, &committed, &FrontEnd::default())? {
@@ -286,7 +281,7 @@ impl Applications {
     pub fn lost_input(
         &self,
         application: &str,
-        plan: &released::Checked,
+        plan: &Checked,
         state_version: &str,
         repeats_output: bool,
     ) -> Result<Option<String>> {
@@ -298,7 +293,7 @@ impl Applications {
     pub fn lost_input_of(
         &self,
         application: &str,
-        plan: &released::Checked,
+        plan: &Checked,
         state_version: &str,
         repeats_output: bool,
         is_chosen: &dyn Fn(&str) -> bool,
@@ -308,7 +303,7 @@ impl Applications {
         for (_, source) in plan.sources().filter(|(_, source)| is_chosen(&source.topic)) {
             let topic = &source.topic;
             let needs_history =
-                needs_history(&plan.into(), source) || repeats_output && reads_history(plan, topic);
+                needs_history(plan, source) || repeats_output && reads_history(plan, topic);
             let partitions = committed.keys().filter(|tp| *tp.topic == **topic).cloned();
             for (tp, extent) in connection.log_extents(partitions)? {
                 let position = &committed[&tp];
@@ -334,10 +329,9 @@ impl Applications {
     pub fn reordered_table(
         &self,
         application: &str,
-        plan: &released::Checked,
+        plan: &Checked,
         state_version: &str,
     ) -> Result<Option<String>> {
-        let plan = &Checked::from(plan);
         if joined_tables(plan).is_empty() {
             return Ok(None);
         }
@@ -350,12 +344,7 @@ impl Applications {
 
     /// Another cause for which a rebuild may differ from the first run.
     #[doc(hidden)]
-    pub fn replay_caveat(
-        &self,
-        application: &str,
-        plan: &released::Checked,
-    ) -> Result<Option<String>> {
-        let plan = &Checked::from(plan);
+    pub fn replay_caveat(&self, application: &str, plan: &Checked) -> Result<Option<String>> {
         Ok(replay_caveat(plan, &find(self.connection(), application)?.committed))
     }
 

@@ -3,23 +3,16 @@
 use super::placement::without_self_joins;
 use super::table_sinks::{has_dead_letters, sink_nodes};
 use wellhead_streams_engine::engine;
-use wellhead_streams_plan::{Checked, Kind, NodeKind, NodeOp, released};
+use wellhead_streams_plan::{Checked, Kind, NodeKind, NodeOp};
 
 /// Why several instances could give other results than one, with the remedy.
-pub fn timing_dependence(plan: &released::Checked) -> Option<&'static str> {
-    let plan = &Checked::from(plan);
+pub fn timing_dependence(plan: &Checked) -> Option<&'static str> {
     engine::timing_dependence(&without_self_joins(plan))
 }
 
 /// Whether `new` can take over while the repartition topics of `old` still hold rows. A rebuild
 /// reads those rows from the sources again, but emits no events for them.
-pub fn accepts_rows_in_flight(
-    old: &released::Checked,
-    new: &released::Checked,
-    is_rebuild: bool,
-) -> bool {
-    let old = &Checked::from(old);
-    let new = &Checked::from(new);
+pub fn accepts_rows_in_flight(old: &Checked, new: &Checked, is_rebuild: bool) -> bool {
     let emits_events =
         |at: usize| new.nodes[at].shape == Kind::Stream && !has_dead_letters(new, at);
     let may_repartition = old.nodes.iter().any(|node| {

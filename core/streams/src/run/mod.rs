@@ -99,7 +99,7 @@ use wellhead_streams_engine::evolve::table_sinks;
 use wellhead_streams_engine::keys::Keys;
 use wellhead_streams_engine::ops::{self, Counters, Functions};
 use wellhead_streams_engine::state::snapshot;
-use wellhead_streams_plan::{NodeOp, Plan, SourceKind, released};
+use wellhead_streams_plan::{Checked, NodeOp, Plan, SourceKind};
 use worker::Worker;
 
 /// The configuration of an application. `client` holds librdkafka-style connection properties, such
@@ -434,7 +434,7 @@ impl SharedStatus {
 /// User functions must not call their own application, which would deadlock. Such calls fail at
 /// once with STATE, except for `state`.
 pub struct App {
-    plan: released::Checked,
+    plan: Arc<Checked>,
     handle: WorkerHandle,
     router: Router,
     shutdown: ShutdownTrigger,
@@ -446,13 +446,13 @@ pub struct App {
 impl App {
     /// Validates the plan and the configuration, and starts the worker thread. Use `wait_running`
     /// to wait for the cluster.
-    pub fn start(plan: &released::Plan, functions: Functions, config: Config) -> Result<App> {
+    pub fn start(plan: &Plan, functions: Functions, config: Config) -> Result<App> {
         App::start_among(plan, functions, config, None, None)
     }
     /// Like `start`, for a stored query that also waits for writers that have not started yet.
     #[doc(hidden)]
     pub fn start_among(
-        plan: &released::Plan,
+        plan: &Plan,
         functions: Functions,
         mut config: Config,
         stored_writers: Option<StoredWriters>,
@@ -467,7 +467,7 @@ impl App {
         }
         clients.check(&config.application)?;
 
-        let mut plan = Plan::from(plan);
+        let mut plan = plan.clone();
         if clients.starts_from_latest() {
             start_streams_from_latest(&mut plan);
         }
@@ -528,7 +528,7 @@ impl App {
             })?;
 
         Ok(App {
-            plan: (&*plan).into(),
+            plan: plan.clone(),
             handle,
             router,
             shutdown: trigger,
@@ -537,7 +537,7 @@ impl App {
             thread: Mutex::new(Some(thread)),
         })
     }
-    pub fn plan(&self) -> &released::Checked {
+    pub fn plan(&self) -> &Checked {
         &self.plan
     }
     pub fn state(&self) -> State {

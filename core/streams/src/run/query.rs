@@ -33,7 +33,7 @@ use wellhead_streams_engine::engine::{
 use wellhead_streams_engine::ops::Functions;
 use wellhead_streams_engine::state::rows::{self, Layout, Rows};
 use wellhead_streams_engine::state::spill::{MemoryBudget, chunk_bytes};
-use wellhead_streams_plan::{Checked, Kind, NodeId, NodeOp, Plan, released};
+use wellhead_streams_plan::{Checked, Kind, NodeId, NodeOp, Plan};
 
 /// The name of the `foreach` function that collects the output.
 const OUTPUT_FUNCTION: &str = "wellhead query";
@@ -228,13 +228,12 @@ impl Query {
     /// Starts a query for the rows of a node. `client` holds the connection properties. Fails if a
     /// source topic does not exist. With `state.max.bytes`, the query fails beyond that budget.
     pub fn open(
-        plan: &released::Plan,
+        plan: &Plan,
         node: NodeId,
         client: &[(String, String)],
         until: Until,
         timeout: Duration,
     ) -> Result<Query> {
-        let plan = &Plan::from(plan);
         let (checked, shape, schema) = with_output(plan, node)?;
         let config = query_config(client)?;
         let client = &config.client;
@@ -321,8 +320,7 @@ impl Query {
     /// Skips the records that its `plan` excludes by their key or position. They then advance no
     /// watermark, and are not reported if their values are unreadable.
     #[doc(hidden)]
-    pub fn filter_before_parsing(&mut self, plan: &released::Plan) -> Result<()> {
-        let plan = &Plan::from(plan);
+    pub fn filter_before_parsing(&mut self, plan: &Plan) -> Result<()> {
         RecordFilters::new(plan).map(|filters| self.filters = filters)
     }
 

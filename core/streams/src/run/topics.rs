@@ -365,7 +365,7 @@ mod tests {
     fn made(b: &Builder, config: &Config) -> BTreeMap<String, BTreeMap<String, String>> {
         let plan = b.plan().and_then(|p| p.check()).expect("a sound plan");
         let partitions = vec![1; plan.subtopologies.len()];
-        let all = required_topics(&(&plan).into(), &EngineOptions::new("app"), &partitions, config);
+        let all = required_topics(&plan, &EngineOptions::new("app"), &partitions, config);
         all.into_iter().map(|(t, _)| (t.name, t.configs.into_iter().collect())).collect()
     }
 

@@ -3,8 +3,7 @@
 use crate::build::Builder;
 use crate::driver::{InputRecord, TestDriver};
 use crate::ops::Functions;
-use crate::plan::Checked;
-use crate::plan::released::Plan;
+use crate::plan::Plan;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -47,7 +46,7 @@ fn commit(d: &mut TestDriver) -> Vec<Entry> {
 }
 
 fn store_name(plan: &Plan) -> String {
-    crate::evolve::describe(&Checked::of(plan).unwrap()).remove(0).name
+    crate::evolve::describe(&plan.check().unwrap()).remove(0).name
 }
 
 fn restored(plan: &Plan, log: impl IntoIterator<Item = Entry>) -> TestDriver {

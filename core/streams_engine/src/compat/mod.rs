@@ -1,4 +1,4 @@
-//! What exists only for earlier releases: their interfaces, and the formats that they wrote.
+//! The formats that earlier releases wrote.
 //!
 //! Where a current format extends an earlier one, its reader handles both:
 //!
@@ -8,5 +8,4 @@
 
 pub(crate) mod dropped;
 pub(crate) mod layouts;
-pub mod operators;
 pub(crate) mod repartition;

@@ -3,7 +3,6 @@
 use super::{Engine, EngineOptions, InputBatch, RepartitionMode};
 use crate::build::Builder;
 use crate::ops::Functions;
-use crate::plan::Checked;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -19,7 +18,7 @@ impl Fixture {
     fn new(statements: &str) -> Fixture {
         let builder = Builder::new();
         builder.sql(&format!("CREATE STREAM a (k string KEY, v int); {statements}")).unwrap();
-        let plan = Arc::new(Checked::of(&builder.plan().unwrap()).unwrap());
+        let plan = Arc::new(builder.plan().unwrap().check().unwrap());
         let options = EngineOptions { timestamp_ahead_ms: Some(DAY), ..EngineOptions::new("t") };
         let (counts, mode) = (BTreeMap::from([("a".to_owned(), 2)]), RepartitionMode::Local);
         let mut engine = Engine::new(plan, Functions::default(), options, &counts, mode).unwrap();

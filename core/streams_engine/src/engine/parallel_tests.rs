@@ -4,7 +4,6 @@ use super::fork_join::{self, ThreadLease};
 use super::{Engine, EngineOptions, InputBatch, RepartitionMode, SPAWNED, ThreadAllowance};
 use crate::build::{Builder, Source, count};
 use crate::ops::{Functions, catch_panic};
-use crate::plan::Checked;
 use crate::spill_tests::memory::{is_isolated, peak_during};
 use crate::state::spill::MemoryBudget;
 use crate::test_topologies::{NAMES, Topology, value};
@@ -20,7 +19,7 @@ const PARTITIONS: i32 = 4;
 type Records = Vec<(String, Option<String>, i64)>;
 
 fn open(plan: &Plan, functions: Functions, options: EngineOptions, threads: usize) -> Engine {
-    let plan = Arc::new(Checked::of(plan).unwrap());
+    let plan = Arc::new(plan.check().unwrap());
     let counts = plan.sources().map(|(_, s)| (s.topic.clone(), PARTITIONS)).collect();
     let mut engine =
         Engine::new(plan, functions, options, &counts, RepartitionMode::Local).unwrap();

@@ -4,8 +4,7 @@ use super::{Checkpoint, Engine, EngineOptions, InputBatch, RepartitionMode, Task
 use crate::build::Builder;
 use crate::driver::{InputRecord, TestDriver};
 use crate::ops::Functions;
-use crate::plan::Checked;
-use crate::plan::released::Plan;
+use crate::plan::Plan;
 use crate::state::rows::{self, Layout, Rows};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -65,8 +64,7 @@ fn a_quiet_partition_follows_the_others_after_a_delay() {
 /// The one sending task or the one receiving task of a count.
 fn half(subtopology: usize, moves: RepartitionMode) -> Engine {
     let plan = plan("CREATE TABLE out AS SELECT count(*) AS n FROM a GROUP BY v, TUMBLE('1s')");
-    let (plan, counts) =
-        (Arc::new(Checked::of(&plan).unwrap()), BTreeMap::from([("a".to_owned(), 1)]));
+    let (plan, counts) = (Arc::new(plan.check().unwrap()), BTreeMap::from([("a".to_owned(), 1)]));
     let mut engine =
         Engine::new(plan, Functions::default(), EngineOptions::new("t"), &counts, moves).unwrap();
     engine.open(TaskId { subtopology, partition: 0 }).unwrap();
@@ -175,8 +173,7 @@ fn a_successor_announces_the_lowest_hold_of_the_last_commit() {
 #[test]
 fn rows_written_during_a_probe_wait_for_the_other_senders() {
     let plan = plan("CREATE TABLE out AS SELECT count(*) AS n FROM a GROUP BY v, TUMBLE('1s')");
-    let (plan, counts) =
-        (Arc::new(Checked::of(&plan).unwrap()), BTreeMap::from([("a".to_owned(), 2)]));
+    let (plan, counts) = (Arc::new(plan.check().unwrap()), BTreeMap::from([("a".to_owned(), 2)]));
 
     let open = |subtopology: usize, partitions: &[i32]| {
         let (options, mode) = (EngineOptions::new("t"), RepartitionMode::Topics);

@@ -12,9 +12,7 @@ use super::compare::{StoreChange, compare, match_stores};
 use super::layout::{StoreLayout, describe, logged_stores};
 use super::lineage::{Lineage, trace_with};
 use crate::evolve::table_sinks::{evicts_rows, has_dead_letters, sink_nodes};
-use crate::plan::{
-    Checked, CheckedNode, Emit, Kind, NodeKind, NodeOp, Source, SourceKind, released,
-};
+use crate::plan::{Checked, CheckedNode, Emit, Kind, NodeKind, NodeOp, Source, SourceKind};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
 
@@ -36,21 +34,13 @@ pub struct OutputChange {
 pub type InputChanges = BTreeMap<String, OutputChange>;
 
 impl OutputChange {
-    pub fn between(
-        old: &released::Checked,
-        new: &released::Checked,
-        inputs: &InputChanges,
-    ) -> OutputChange {
-        OutputChange::new(&old.into(), &new.into(), inputs)
+    pub fn between(old: &Checked, new: &Checked, inputs: &InputChanges) -> OutputChange {
+        OutputChange::new(old, new, inputs)
     }
 
     /// The same for each topic that both plans write.
-    pub fn by_topic(
-        old: &released::Checked,
-        new: &released::Checked,
-        inputs: &InputChanges,
-    ) -> InputChanges {
-        OutputChange::of_topics(&old.into(), &new.into(), inputs)
+    pub fn by_topic(old: &Checked, new: &Checked, inputs: &InputChanges) -> InputChanges {
+        OutputChange::of_topics(old, new, inputs)
     }
 
     pub fn merge(&mut self, other: &OutputChange) {
@@ -116,9 +106,7 @@ pub struct StateChange {
 }
 
 impl StateChange {
-    pub fn between(old: &released::Checked, new: &released::Checked) -> StateChange {
-        let old = &Checked::from(old);
-        let new = &Checked::from(new);
+    pub fn between(old: &Checked, new: &Checked) -> StateChange {
         let changes = compare(&describe(old), new);
         let incompatibility = first_rebuild(&changes).map(|store| incompatibility(new, store));
         let added = new.sources().map(|(_, source)| source).filter(|source| {
@@ -139,8 +127,7 @@ impl StateChange {
 }
 
 /// Whether the result depends on a topic's earlier records, and not just on its current rows.
-pub fn reads_history(plan: &released::Checked, topic: &str) -> bool {
-    let plan = &Checked::from(plan);
+pub fn reads_history(plan: &Checked, topic: &str) -> bool {
     let mut outputs = plan.leaves();
     outputs.retain(|at| !has_dead_letters(plan, *at));
     let mut above = plan.history_of(outputs);
@@ -149,13 +136,13 @@ pub fn reads_history(plan: &released::Checked, topic: &str) -> bool {
 }
 
 /// Whether the result depends on a column of a topic.
-pub fn reads_column(plan: &released::Checked, topic: &str, column: &str) -> bool {
+pub fn reads_column(plan: &Checked, topic: &str, column: &str) -> bool {
     let change = OutputChange { columns: [column.to_owned()].into(), ..OutputChange::default() };
     !OutputChange::between(plan, plan, &[(topic.to_owned(), change)].into()).is_empty()
 }
 
 /// Whether the sources have only gained or lost columns that the result does not depend on.
-pub fn differs_in_unused_columns(old: &released::Checked, new: &released::Checked) -> bool {
+pub fn differs_in_unused_columns(old: &Checked, new: &Checked) -> bool {
     let mut differs = false;
     for (_, is) in new.sources() {
         let Some((_, was)) = old.sources().find(|(_, was)| was.topic == is.topic) else {

@@ -11,7 +11,7 @@
 //! An interactive query may ask for any column, so only stored queries are pruned.
 
 use crate::expr::Expr;
-use crate::plan::{Checked, CheckedNode, Kind, NodeKind, NodeOp, released};
+use crate::plan::{Checked, CheckedNode, Kind, NodeKind, NodeOp};
 use crate::types::Schema;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::Result;
@@ -20,9 +20,9 @@ use wellhead_base::Result;
 pub type TableColumns = BTreeMap<String, BTreeSet<String>>;
 
 /// The columns for a plan. `earlier` has those of the plan that it replaces, if there is one.
-pub fn choose(plan: &released::Checked, earlier: Option<&TableColumns>) -> TableColumns {
-    let (plan, mut all) = (Checked::from(plan), TableColumns::new());
-    for table in (0..plan.nodes.len()).filter_map(|at| PrunableTable::new(&plan, at)) {
+pub fn choose(plan: &Checked, earlier: Option<&TableColumns>) -> TableColumns {
+    let mut all = TableColumns::new();
+    for table in (0..plan.nodes.len()).filter_map(|at| PrunableTable::new(plan, at)) {
         let kept = earlier.map_or(Some(BTreeSet::new()), |all| all.get(table.topic).cloned());
         if let Some(mut columns) = kept {
             columns.extend(table.columns.into_iter().map(str::to_owned));
@@ -116,7 +116,7 @@ mod tests {
     use crate::ops::Functions;
     use wellhead_base::env::Rng;
 
-    fn plan(query: &str) -> released::Plan {
+    fn plan(query: &str) -> crate::plan::Plan {
         let source = "CREATE TABLE t (k string KEY, g int, v int, w int, note string)";
         let builder = Builder::new();
         builder.sql(&format!("{source}; CREATE MATERIALIZED VIEW out AS SELECT {query}")).unwrap();
@@ -129,7 +129,7 @@ mod tests {
 
     /// The stored value columns, and the output and dropped records of seeded changes.
     fn run(query: &str, stored: &TableColumns) -> (Vec<String>, String) {
-        let mut plan = Checked::of(&plan(query)).unwrap();
+        let mut plan = plan(query).check().unwrap();
         prune(&mut plan, stored).unwrap();
         let table = plan.nodes.iter().find(|node| node.kind == NodeKind::Materialize).unwrap();
         let columns = table.schema.value_fields().iter().map(|f| f.name.clone()).collect();

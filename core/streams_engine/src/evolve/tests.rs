@@ -5,9 +5,8 @@ use super::*;
 use crate::advice::FrontEnd;
 use crate::build::{Builder, Source, Stream, count, within};
 use crate::ops::Functions;
-use crate::plan::Checked;
 use crate::plan::How;
-use crate::plan::released::Plan;
+use crate::plan::Plan;
 use crate::{TestDriver, Type};
 use std::ops::Range;
 use std::time::Duration;
@@ -49,8 +48,8 @@ fn assert_migrates(old: &Plan, new: &Plan, topics: &[&str]) {
 }
 
 fn changes(old: &Plan, new: &Plan) -> Vec<(String, StoreChange)> {
-    let json = serde_json::to_string(&describe(&Checked::of(old).unwrap())).unwrap();
-    compare(&serde_json::from_str::<Vec<StoreLayout>>(&json).unwrap(), &Checked::of(new).unwrap())
+    let json = serde_json::to_string(&describe(&old.check().unwrap())).unwrap();
+    compare(&serde_json::from_str::<Vec<StoreLayout>>(&json).unwrap(), &new.check().unwrap())
 }
 
 #[test]
@@ -264,7 +263,7 @@ fn a_damaged_entry_names_its_store() {
 #[test]
 fn the_recorded_form_is_stable() {
     let query = "SELECT g, last(divide(v, 2)) AS x FROM a WHERE v > 0 GROUP BY g, TUMBLE('1s')";
-    let plan = Checked::of(&sql("STREAM", "int", query)).unwrap();
+    let plan = sql("STREAM", "int", query).check().unwrap();
     let layout = &describe(&plan)[0];
     let recorded = serde_json::json!({
         "name": layout.name, "encoding": 2,

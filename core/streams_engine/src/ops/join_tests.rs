@@ -6,8 +6,8 @@ use super::Functions;
 use crate::driver::{Record, TestDriver};
 use crate::expr::Expr;
 use crate::format::Format;
-use crate::plan::released::{NodeOp, Plan};
 use crate::plan::{Agg, Aggregate, Emit, How, Join, NodeId, Sink, Source, SourceKind};
+use crate::plan::{NodeOp, Plan};
 use crate::types::{Field, Type};
 use serde_json::Value;
 

@@ -9,7 +9,7 @@ use crate::build::{
     reduce, sum, within,
 };
 use crate::driver::TestDriver;
-use crate::plan::released::Plan;
+use crate::plan::Plan;
 use crate::plan::{Emit, How};
 use crate::types::Type;
 use proptest::prelude::*;

@@ -4,7 +4,7 @@ use super::*;
 use crate::driver::TestDriver;
 use crate::format::Format;
 use crate::ops::Functions;
-use crate::plan::released::{NodeOp, Plan};
+use crate::plan::{NodeOp, Plan};
 use crate::plan::{Sink, Source, SourceKind};
 use crate::types::{Field, Type};
 use arrow_array::cast::AsArray;

@@ -5,8 +5,7 @@ use crate::driver::TestDriver;
 use crate::engine::{Engine, EngineOptions, InputBatch, RepartitionMode, TaskId};
 use crate::keys::Keys;
 use crate::ops::Functions;
-use crate::plan::Checked;
-use crate::plan::released::Plan;
+use crate::plan::Plan;
 use crate::plan::{NodeId, Window};
 use crate::types::Type;
 use arrow_array::cast::AsArray;
@@ -99,7 +98,7 @@ fn incomplete_windows_of_an_earlier_release_are_not_restored() {
     for at in 0..5 {
         d.pipe("in", Some(b"a"), Some(b"x"), at * HOUR).expect("it is taken");
     }
-    let checked = Arc::new(Checked::of(&p).expect("a sound plan"));
+    let checked = Arc::new(p.check().expect("a sound plan"));
     for (since, kept) in
         [(Some(i64::MIN), vec![0, 1, 2, 3, 4]), (None, vec![3, 4]), (Some(HOUR), vec![1, 2, 3, 4])]
     {
@@ -139,7 +138,7 @@ fn oldest_windows_are_evicted_over_capacity() {
         let (p, table) = plan(window);
         let counts = BTreeMap::from([("in".to_owned(), 1)]);
         let options = EngineOptions { closed_results_max: 30, ..EngineOptions::new("t") };
-        let checked = Arc::new(Checked::of(&p).expect("a sound plan"));
+        let checked = Arc::new(p.check().expect("a sound plan"));
         let mut e =
             Engine::new(checked, Functions::default(), options, &counts, RepartitionMode::Local)
                 .expect("an engine");

@@ -7,7 +7,7 @@ use crate::build::Builder;
 use crate::engine::EngineOptions;
 use crate::ops::Functions;
 use crate::ops::join::versions::SEGMENT_ENTRY;
-use crate::plan::released::Plan;
+use crate::plan::Plan;
 use crate::state::spill::MemoryBudget;
 use std::collections::BTreeMap;
 use std::sync::Arc;

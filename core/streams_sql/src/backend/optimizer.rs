@@ -105,7 +105,7 @@ fn end_in_commutative_aggregates(plan: &Checked, mut reached: BTreeSet<usize>) -
 mod tests {
     use super::OptimizerVersion;
     use crate::nested_tests::values;
-    use crate::plan::released::Plan;
+    use crate::plan::Plan;
     use crate::{Session, execute_optimized, parse_one};
     use std::collections::BTreeMap;
     use wellhead_base::env::Rng;
@@ -156,7 +156,7 @@ mod tests {
             let query = format!("cid, sum(n) AS n FROM o {join} p ON cid = id GROUP BY cid");
             let [plain, optimized] = plans("TABLE", &query);
             assert_eq!(plain, optimized);
-            let layouts = describe(&(&plain.check().unwrap()).into());
+            let layouts = describe(&plain.check().unwrap());
             assert!(layouts.iter().all(|store| !store.to_string().contains("note")), "{query}");
 
             let mut driver = TestDriver::new(&plain, Functions::default()).unwrap();

@@ -3,9 +3,9 @@
 use super::{Catalog, CatalogObject};
 use crate::backend::{self, Context, NO_INPUT};
 use crate::expr::{Expr, PROCTIME, Scalar, call, col, lit};
+use crate::plan::PastTable;
 use crate::plan::limits::WINDOW_MS_MAX;
 use crate::plan::{Emit, NodeId, NodeOp, Plan, SourceKind};
-use crate::plan::{PastTable, released};
 use crate::{Format, Schema, Type};
 use crate::{Kind, OneOffQuery};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ const AS_OF: &str = "__as_of_";
 /// A plan whose final rows, once sorted, sliced and projected, are a one-off query's result.
 #[non_exhaustive]
 pub struct BoundedPlan {
-    pub plan: released::Plan,
+    pub plan: Plan,
     pub node: NodeId,
     /// False if its only source is a placeholder without records.
     pub reads_topics: bool,
@@ -175,7 +175,7 @@ impl Catalog {
                 node = plan.push_standard(op, vec![node]);
             }
         }
-        let (plan, warnings) = (plan.to_released(), bound.warnings.clone());
+        let warnings = bound.warnings.clone();
         Ok(BoundedPlan {
             plan,
             node,

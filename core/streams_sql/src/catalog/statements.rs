@@ -5,7 +5,7 @@ use super::query::PlannedQuery;
 use super::views::reads;
 use super::{Catalog, CatalogObject, QueryResult};
 use crate::backend::{Context, OptimizerVersion, Relation};
-use crate::plan::{Plan, released};
+use crate::plan::Plan;
 use crate::statement::{reject_limit, view_text};
 use crate::{Kind, Position, Show};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use wellhead_sql::syntax::Statement;
 
 /// What a statement has added to an empty plan, and its result.
 pub struct Executed {
-    pub plan: released::Plan,
+    pub plan: Plan,
     pub result: QueryResult,
     pub warnings: Vec<String>,
 }
@@ -23,27 +23,24 @@ pub struct Executed {
 pub fn execute(catalog: &mut Catalog, statement: &Statement) -> Result<Executed> {
     let mut plan = Plan::default();
     let result = catalog.execute_in(&mut plan, statement)?;
-    Ok(Executed { plan: plan.to_released(), result, warnings: catalog.warnings.clone() })
+    Ok(Executed { plan, result, warnings: catalog.warnings.clone() })
 }
 
 /// Adds a statement to the plan of earlier ones, whose results it reads in memory. Returns its
 /// warnings.
 pub fn execute_after(
     catalog: &mut Catalog,
-    plan: &mut released::Plan,
+    plan: &mut Plan,
     statement: &Statement,
 ) -> Result<Vec<String>> {
-    Plan::edit(plan, |plan| {
-        catalog.execute_in(plan, statement)?;
-        if super::pitfalls::looks_up_aggregate(plan) {
-            return Err(Error::invalid_arg(
-                "a statement cannot look up an aggregate of the same pipeline, because the rows of \
+    catalog.execute_in(plan, statement)?;
+    if super::pitfalls::looks_up_aggregate(plan) {
+        return Err(Error::invalid_arg(
+            "a statement cannot look up an aggregate of the same pipeline, because the rows of \
                  a backlog would miss its changes: use a regular join, or store the aggregate as a \
                  query of its own",
-            ));
-        }
-        Ok(())
-    })?;
+        ));
+    }
     Ok(catalog.warnings.clone())
 }
 
@@ -60,13 +57,9 @@ pub fn execute_optimized(
 }
 
 impl Catalog {
-    /// Applies a statement to an application's plan. On error, nothing has changed.
-    pub fn execute(&mut self, plan: &mut released::Plan, s: &Statement) -> Result<QueryResult> {
-        Plan::edit(plan, |plan| self.execute_logged(plan, s))
-    }
-
-    /// Like [`Self::execute_in`], for an application, which logs the warnings.
-    pub(crate) fn execute_logged(&mut self, plan: &mut Plan, s: &Statement) -> Result<QueryResult> {
+    /// Applies a statement to an application's plan, and logs its warnings. On error, nothing has
+    /// changed.
+    pub fn execute(&mut self, plan: &mut Plan, s: &Statement) -> Result<QueryResult> {
         let result = self.execute_in(plan, s)?;
         self.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         Ok(result)

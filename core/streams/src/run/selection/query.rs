@@ -21,14 +21,13 @@ use wellhead_client::{Admin, TopicPartition};
 use wellhead_expr::limits::LimitScope;
 use wellhead_streams_engine::engine::Engine;
 use wellhead_streams_engine::engine::drive::{self, Step};
-use wellhead_streams_plan::{Kind, NodeId, PastTable, Plan, Source, released};
+use wellhead_streams_plan::{Kind, NodeId, PastTable, Plan, Source};
 
 /// What a plan reads, by the topics' names in it.
 pub struct SourceSelections(BTreeMap<String, (Source, Selection)>);
 
 impl SourceSelections {
-    pub fn of(plan: &released::Plan, past: &[PastTable]) -> Result<SourceSelections> {
-        let plan = &Plan::from(plan);
+    pub fn of(plan: &Plan, past: &[PastTable]) -> Result<SourceSelections> {
         let (plan, mut all) = (plan.check()?, BTreeMap::new());
         for (at, source) in plan.sources() {
             let past = past.iter().find(|table| table.alias == source.topic);
@@ -70,13 +69,12 @@ impl SelectionQuery {
     /// Of the `properties`, only `state.max.bytes` applies.
     pub fn open(
         admin: &Admin,
-        plan: &released::Plan,
+        plan: &Plan,
         node: NodeId,
         sources: SourceSelections,
         properties: &[(String, String)],
         timeout: Duration,
     ) -> Result<SelectionQuery> {
-        let plan = &Plan::from(plan);
         let (mut readers, mut counts, mut logs) = (VecDeque::new(), BTreeMap::new(), Vec::new());
         for (name, (source, selection)) in sources.0 {
             let all = partitions(admin, &source.topic, timeout)?;

@@ -20,7 +20,6 @@ use wellhead_base::env::Clock;
 use wellhead_client::TopicPartition;
 use wellhead_record::partitioner::Partitioner::Consistent;
 use wellhead_streams_engine::engine::partition_of;
-use wellhead_streams_plan::Checked;
 use wellhead_streams_plan::How;
 
 const SEEDS: u64 = 6;
@@ -122,13 +121,13 @@ pub(super) fn application(
     table: usize,
     scenario: Scenario,
 ) -> Rc<SimApplication> {
-    let plan = Arc::new(Checked::of(&b.plan().unwrap()).unwrap());
+    let plan = Arc::new(b.plan().unwrap().check().unwrap());
     SimApplication::new(Rc::new(World::new(seed, NONE)), plan, table, scenario, None)
 }
 
 pub(super) fn counting(seed: u64, scenario: Scenario) -> Rc<SimApplication> {
     let ((plan, table), world) = (plan(scenario.rows), Rc::new(World::new(seed, NONE)));
-    SimApplication::new(world, Arc::new(Checked::of(&plan).unwrap()), table, scenario, None)
+    SimApplication::new(world, Arc::new(plan.check().unwrap()), table, scenario, None)
 }
 
 /// Counts the users of each city in a compacted table.

@@ -35,8 +35,7 @@ fn a_table_equals_a_fresh_run_after_edits_of_it_and_of_its_input() {
         for round in 0..4 {
             at = (at + world.below(3) as usize) % all.len();
             let (sql, new) = (&all[at], checked(&all[at]));
-            let mut change =
-                StateChange::between(&(&*edited.plan.replace(new.clone())).into(), &(&*new).into());
+            let mut change = StateChange::between(&edited.plan.replace(new.clone()), &new);
             // The query that writes the input is edited, and fills it again.
             if world.below(4) == 0 {
                 world.expire("in");

@@ -16,13 +16,12 @@ use wellhead_base::env::Rng;
 use wellhead_client::TopicPartition;
 use wellhead_record::partitioner::Partitioner;
 use wellhead_streams_engine::engine::partition_of;
-use wellhead_streams_plan::Checked;
 
 const STANDBYS: Scenario = Scenario { standbys: 1, ..SCENARIO };
 
 fn counting(seed: u64, scenario: Scenario) -> Rc<SimApplication> {
     let (plan, table) = plan(scenario.rows);
-    let (world, plan) = (Rc::new(World::new(seed, NONE)), Arc::new(Checked::of(&plan).unwrap()));
+    let (world, plan) = (Rc::new(World::new(seed, NONE)), Arc::new(plan.check().unwrap()));
     SimApplication::new(world, plan, table, Scenario { faults: NONE, ..scenario }, None)
 }
 
@@ -123,7 +122,7 @@ fn output_of(seed: u64, query: &str, failovers: bool) -> Vec<String> {
          CREATE {kind} (k string KEY, v int) WITH (topic = 'other'); CREATE {query}"
     );
     builder.sql(&sql).expect("valid SQL");
-    let plan = Arc::new(Checked::of(&builder.plan().unwrap()).unwrap());
+    let plan = Arc::new(builder.plan().unwrap().check().unwrap());
     let scenario = Scenario { guarantee: Guarantee::ExactlyOnce, faults: NONE, ..STANDBYS };
     let program = SimApplication::new(Rc::new(World::new(seed, NONE)), plan, 0, scenario, None);
     (0..=usize::from(failovers)).for_each(|_| program.start());

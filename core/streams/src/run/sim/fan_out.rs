@@ -36,7 +36,7 @@ fn plan(query: &str) -> Arc<Checked> {
          CREATE {query}"
     );
     builder.sql(&script).unwrap();
-    Arc::new(Checked::of(&builder.plan().unwrap()).unwrap())
+    Arc::new(builder.plan().unwrap().check().unwrap())
 }
 
 fn throttled(query: &str, seed: u64, faults: Faults, timeout_max_ms: i64) -> Rc<SimApplication> {
@@ -269,7 +269,7 @@ fn a_dead_letter_beyond_the_commit_is_not_repeated() {
     rows.to("out");
     rows.dead_letters().to("dead");
     let application = throttled(UNNEST, 0, NONE, TIMEOUT_MS);
-    application.plan.replace(Arc::new(Checked::of(&builder.plan().unwrap()).unwrap()));
+    application.plan.replace(Arc::new(builder.plan().unwrap().check().unwrap()));
     for n in 0..40 {
         let padding = "x".repeat(10 * PADDING_BYTES as usize);
         for value in [format!(r#"{{"v":"{n}{padding}"}}"#), "unreadable".to_owned()] {

@@ -8,7 +8,6 @@ use super::{
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
-use wellhead_streams_plan::Checked;
 
 struct Query {
     program: Rc<SimApplication>,
@@ -24,13 +23,8 @@ impl Query {
         let rows = [Rows::Move, Rows::Stay, Rows::Move, Rows::Merge][seed as usize % 4];
         let scenario = Scenario { rows, guarantee: Guarantee::ExactlyOnce, ..SCENARIO };
         let ((plan, table), world) = (plan(rows), Rc::new(World::new(seed, NONE)));
-        let program = SimApplication::new(
-            world,
-            Arc::new(Checked::of(&plan).unwrap()),
-            table,
-            scenario,
-            None,
-        );
+        let program =
+            SimApplication::new(world, Arc::new(plan.check().unwrap()), table, scenario, None);
         program.config.borrow_mut().client.push(("transactional.id".into(), "query".into()));
         // Only `run` gives turns, because it has to see the failures.
         program.world.other.take();

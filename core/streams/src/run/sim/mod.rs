@@ -50,7 +50,7 @@ use wellhead_base::env::Clock;
 use wellhead_client::TopicPartition;
 use wellhead_streams_engine::keys::Keys;
 use wellhead_streams_engine::ops::Functions;
-use wellhead_streams_plan::released::Plan;
+use wellhead_streams_plan::Plan;
 use wellhead_streams_plan::{Checked, NodeKind};
 
 /// A process, by the order in which they started.
@@ -494,7 +494,7 @@ fn run(seed: u64, kind: Scenario) -> RunOutcome {
     let world = Rc::new(World::new(seed, kind.faults));
 
     let (plan, table) = plan(kind.rows);
-    let plan = Arc::new(Checked::of(&plan).expect("a sound plan"));
+    let plan = Arc::new(plan.check().expect("a sound plan"));
     assert_eq!(
         plan.nodes.iter().any(|n| matches!(n.kind, NodeKind::Move { .. })),
         kind.rows == Rows::Move

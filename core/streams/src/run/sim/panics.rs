@@ -13,7 +13,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 use wellhead_client::TopicPartition;
 use wellhead_streams_engine::ops::Functions;
-use wellhead_streams_plan::Checked;
 
 #[test]
 fn a_program_whose_function_panics_leaves_its_group() {
@@ -25,7 +24,7 @@ fn a_program_whose_function_panics_leaves_its_group() {
     );
     let b = Builder::new();
     b.stream(Source::text("in")).foreach("look").to("out");
-    let plan = Arc::new(b.plan().and_then(|p| Checked::of(&p)).expect("a plan"));
+    let plan = Arc::new(b.plan().and_then(|p| p.check()).expect("a plan"));
     let functions =
         Functions::default().with_foreach("look", |rows| panic!("{} row is odd", rows.num_rows()));
     let ((_asks, inbox), (_bell, signal)) = (bounded(0), shutdown_channel());
@@ -54,7 +53,7 @@ fn an_abandoned_application_calls_no_further_operator() {
     );
     let b = Builder::new();
     b.stream(Source::text("in")).foreach("first").foreach("second").to("out");
-    let plan = Arc::new(b.plan().and_then(|p| Checked::of(&p)).expect("a plan"));
+    let plan = Arc::new(b.plan().and_then(|p| p.check()).expect("a plan"));
     let ((_requests, inbox), (_trigger, signal)) = (bounded(0), shutdown_channel());
     let status = SharedStatus::new(signal);
     let abandoned = status.abandoned.clone();

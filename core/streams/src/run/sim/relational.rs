@@ -15,8 +15,7 @@ use wellhead_client::TopicPartition;
 use wellhead_record::partitioner::Partitioner::Consistent;
 use wellhead_streams_engine::engine::partition_of;
 use wellhead_streams_engine::ops::Functions;
-use wellhead_streams_plan::Checked;
-use wellhead_streams_plan::released::Plan;
+use wellhead_streams_plan::Plan;
 use wellhead_streams_plan::{Emit, How, RankFunction};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -46,14 +45,13 @@ fn phases(seed: u64) -> Vec<Input> {
 }
 
 fn appends(plan: &Plan) -> bool {
-    let nodes = Checked::of(plan).unwrap().nodes;
+    let nodes = plan.check().unwrap().nodes;
     wellhead_streams_plan::properties::is_append_only(&nodes, nodes.len() - 1)
 }
 
 fn simulate(plan: &Plan, seed: u64, scenario: Scenario) -> Vec<SimRecord> {
     let world = Rc::new(World::new(seed, scenario.faults));
-    let program =
-        SimApplication::new(world, Arc::new(Checked::of(plan).unwrap()), 0, scenario, None);
+    let program = SimApplication::new(world, Arc::new(plan.check().unwrap()), 0, scenario, None);
     for phase in phases(seed) {
         program.append(&phase);
         if scenario.processes > 1 {
@@ -89,7 +87,7 @@ pub(super) fn compare_seed(plan: &Plan, seed: u64) {
 }
 
 fn compare_guarantee(plan: &Plan, seed: u64, guarantee: Guarantee) {
-    let (checked, appends) = (Checked::of(plan).unwrap(), appends(plan));
+    let (checked, appends) = (plan.check().unwrap(), appends(plan));
     let rows = |mut records: Vec<SimRecord>| {
         if !appends {
             let latest: BTreeMap<_, _> = records.into_iter().map(|r| (r.key.clone(), r)).collect();

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use wellhead_client::TopicPartition;
 use wellhead_sql::parse::{Grammar, parse_script};
 use wellhead_streams_plan::Checked;
-use wellhead_streams_plan::released::Plan;
+use wellhead_streams_plan::Plan;
 
 fn writer(select: &str) -> String {
     format!(
@@ -31,7 +31,7 @@ fn reader(kind: &str, select: &str) -> Arc<Checked> {
     let script =
         parse_script(&format!("CREATE TABLE out AS SELECT {select}"), Grammar::Application);
     catalog.execute(&mut plan, &script.unwrap()[0].statement).expect(select);
-    Arc::new(Checked::of(&plan).unwrap())
+    Arc::new(plan.check().unwrap())
 }
 
 /// The sorted column `n` of `out`, once the application has caught up.

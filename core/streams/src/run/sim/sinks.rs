@@ -15,7 +15,6 @@ use std::time::Duration;
 use wellhead_client::TopicPartition;
 use wellhead_record::partitioner::Partitioner::Consistent;
 use wellhead_streams_engine::engine::partition_of;
-use wellhead_streams_plan::Checked;
 use wellhead_streams_plan::How;
 
 impl SimApplication {
@@ -25,7 +24,7 @@ impl SimApplication {
     }
 
     pub(super) fn edit(&self, b: &Builder) {
-        self.plan.replace(Arc::new(Checked::of(&b.plan().unwrap()).unwrap()));
+        self.plan.replace(Arc::new(b.plan().unwrap().check().unwrap()));
     }
 
     pub(super) fn sink_rows(&self) -> BTreeMap<String, String> {
@@ -287,7 +286,7 @@ fn an_open_transaction_in_a_shared_sink_does_not_block_processing() {
 fn a_stop_during_the_audit_still_commits() {
     let world = Rc::new(World::new(1, NONE));
     let (plan, table) = plan(Rows::Stay);
-    let plan = Arc::new(Checked::of(&plan).unwrap());
+    let plan = Arc::new(plan.check().unwrap());
     let program = SimApplication::new(world.clone(), plan, table, ALONE, None);
     program.config.borrow_mut().poll_records = 100;
     program.produce(20);

@@ -6,7 +6,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 use wellhead_base::Code;
 use wellhead_streams_engine::state::spill::{FAULT, Fault};
-use wellhead_streams_plan::Checked;
 
 const SPILLING: Scenario =
     Scenario { guarantee: Guarantee::ExactlyOnce, state_max_bytes: Some(2500), ..SCENARIO };
@@ -54,7 +53,7 @@ fn spilled() -> Rc<SimApplication> {
     let ((plan, table), world) = (plan(Rows::Stay), Rc::new(World::new(1, NONE)));
     let scenario = Scenario { processes: 1, ..SPILLING };
     let program =
-        SimApplication::new(world, Arc::new(Checked::of(&plan).unwrap()), table, scenario, None);
+        SimApplication::new(world, Arc::new(plan.check().unwrap()), table, scenario, None);
     program.produce(30);
     program.settle();
     program.produce(30);

@@ -15,14 +15,13 @@ use wellhead_client::TopicPartition;
 use wellhead_record::partitioner::Partitioner;
 use wellhead_streams_engine::engine::partition_of;
 use wellhead_streams_engine::test_plans::{TestPlan, agg, e};
-use wellhead_streams_plan::Checked;
-use wellhead_streams_plan::released::Plan;
+use wellhead_streams_plan::Plan;
 use wellhead_streams_plan::*;
 
 /// Odd seeds are exactly-once.
 fn application(plan: &Plan, seed: u64) -> Rc<SimApplication> {
     let guarantee = [Guarantee::AtLeastOnce, Guarantee::ExactlyOnce][seed as usize % 2];
-    let (world, plan) = (World::new(seed, SCENARIO.faults), Checked::of(plan).unwrap());
+    let (world, plan) = (World::new(seed, SCENARIO.faults), plan.check().unwrap());
     SimApplication::new(Rc::new(world), Arc::new(plan), 0, Scenario { guarantee, ..SCENARIO }, None)
 }
 
@@ -100,9 +99,7 @@ fn a_table_has_one_row_per_key_after_its_topic_has_grown() {
 fn the_row_of_an_empty_aggregate_is_counted_once() {
     let mut plan = Plan::default();
     let anchor = plan.source("in", "stream", &Type::String);
-    let values = wellhead_streams_plan::Plan::edit(&mut plan, |p| {
-        p.push_values(anchor, vec![("v".to_owned(), vec![e("3"), e("3")])])
-    });
+    let values = plan.push_values(anchor, vec![("v".to_owned(), vec![e("3"), e("3")])]);
     let sums = plan.group(values, &["v"], None, &["sum"]);
     plan.sink(sums, None);
     each_seed(4, |seed| {
@@ -123,7 +120,7 @@ fn a_null_group_does_not_retract_rows_that_an_earlier_release_skipped() {
         let application = application(&first, 0);
         run(&application, &row("a", 0, 100));
         application.stop_all();
-        application.plan.replace(Arc::new(Checked::of(&plan).unwrap()));
+        application.plan.replace(Arc::new(plan.check().unwrap()));
         let rows = run(&application, &[row("b", 0, 1), row("c", 0, 1), row("a", 1, 5)].concat());
         assert_eq!(rows, [r#"{"g":null,"sum":2}"#, r#"{"g":"k1","sum":5}"#][2 - groups..]);
     }
@@ -152,10 +149,9 @@ fn frames_over_the_windows_of_a_table() {
     let mut plan = Plan::default();
     let [rows, _] = INPUTS.map(|topic| plan.source(topic, "table", &Type::String));
     let rows = plan.with(rows, &[("t", "CAST(v AS timestamp)")]);
-    let windows = wellhead_streams_plan::Plan::edit(&mut plan, |p| {
-        p.push_table_windows(rows, "t", Window::Hopping { size_ms: 4, advance_ms: 2 }, &[])
-    })
-    .unwrap();
+    let windows = plan
+        .push_table_windows(rows, "t", Window::Hopping { size_ms: 4, advance_ms: 2 }, &[])
+        .unwrap();
     let mut frame = WindowFrame::between(FrameBound::Groups(-1), FrameBound::Groups(1));
     frame.exclude = FrameExclusion::Ties;
     let rank = Rank {

@@ -36,11 +36,9 @@ pub(super) fn checked(sql: &str) -> Arc<Checked> {
     builder.sql(sql).expect("valid SQL");
     let mut plan = builder.plan().expect("a valid plan");
     if sql.contains(IMPLICIT) {
-        wellhead_streams_plan::Plan::edit(&mut plan, |plan| {
-            plan.nodes.iter_mut().for_each(|node| node.is_proctime = false);
-        });
+        plan.nodes.iter_mut().for_each(|node| node.is_proctime = false);
     }
-    Arc::new(Checked::of(&plan).expect("a valid plan"))
+    Arc::new(plan.check().expect("a valid plan"))
 }
 
 /// The guarantee changes every four seeds, beginning with at-least-once. Every eighth seed spills.

@@ -11,7 +11,6 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 use wellhead_client::TopicPartition;
-use wellhead_streams_plan::Checked;
 
 const EXACTLY_ONCE: Scenario =
     Scenario { guarantee: Guarantee::ExactlyOnce, transactional_input: true, ..SCENARIO };
@@ -53,7 +52,7 @@ fn running(state_dir: Option<&Path>) -> Rc<SimApplication> {
     let (plan, table) = plan(Rows::Stay);
     let program = SimApplication::new(
         Rc::new(World::new(1, NONE)),
-        Arc::new(Checked::of(&plan).unwrap()),
+        Arc::new(plan.check().unwrap()),
         table,
         Scenario { processes: 1, transactional_input: false, ..EXACTLY_ONCE },
         state_dir.map(Path::to_owned),

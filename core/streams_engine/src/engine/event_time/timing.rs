@@ -392,7 +392,7 @@ impl Timing {
         for at in (0..plan.nodes.len()).filter(|at| needs_order(plan, *at)) {
             feeding[plan.nodes[at].subtopology].iter().for_each(|s| ordered[*s] = true);
         }
-        let text = plan.plan.to_released().to_json();
+        let text = plan.plan.to_json();
         let mut timing = Timing {
             plan: plan.clone(),
             nodes: vec![NodeTiming::default(); plan.nodes.len()],

@@ -5,7 +5,7 @@ use crate::evolve::compare::shares_aggregate;
 use crate::evolve::layout::logged_stores;
 use crate::evolve::seeds::{has_all_rows, has_computed_store};
 use crate::evolve::{MatchRules, StoreChange, compare_with, cut_at, describe, seeds};
-use crate::plan::{Checked, Kind, SourceKind, released};
+use crate::plan::{Checked, Kind, SourceKind};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
 
@@ -29,11 +29,10 @@ pub struct OutputEdit {
 
 /// By topic.
 pub fn output_edits(
-    old: &released::Checked,
-    new: &released::Checked,
+    old: &Checked,
+    new: &Checked,
     rules: MatchRules,
 ) -> BTreeMap<String, OutputEdit> {
-    let (old, new) = (&Checked::from(old), &Checked::from(new));
     let changes = compare_with(&describe(old), new, rules);
     let stores = |is_wanted: &dyn Fn(&StoreChange) -> bool| -> BTreeSet<usize> {
         let has_store = |at: &usize| {

@@ -4,7 +4,7 @@
 use crate::build::{Builder, Source, Stream, asc, collect, count, desc, session, sum, tumbling};
 use crate::engine::EngineOptions;
 use crate::ops::{BATCH_ROWS, Functions};
-use crate::plan::released::Plan;
+use crate::plan::Plan;
 use crate::plan::{Emit, How, RankFunction};
 use crate::state::spill::MemoryBudget;
 use crate::{Code, Format, Keys, Result, TestDriver, Type};

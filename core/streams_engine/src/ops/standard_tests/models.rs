@@ -4,7 +4,7 @@
 use crate::chunk::{Chunk, Op};
 use crate::engine::EngineOptions;
 use crate::ops::{Functions, TableCodec};
-use crate::plan::released::Plan;
+use crate::plan::Plan;
 use crate::plan::*;
 use crate::state::spill::MemoryBudget;
 use crate::test_plans::{TestPlan, agg, e};
@@ -193,7 +193,7 @@ fn a_null_group_is_kept_but_not_matched_by_table_joins() {
                 grace_ms: None,
                 prefix: "r_".to_owned(),
             };
-            plan.push_standard(released::NodeOp::Join(join), groups.into())
+            plan.push_standard(NodeOp::Join(join), groups.into())
         };
         compare(&["g", "r_count * 0"], &build, &|a, b| {
             let groups: BTreeSet<Int> = a.iter().map(|row| row.g).collect();
@@ -284,11 +284,9 @@ fn unnest_follows_the_lists_of_a_table() {
 #[test]
 fn constant_rows_are_emitted_once() {
     let columns = vec![("x".to_owned(), ["7", "CAST(NULL AS int)", "7"].map(e).into())];
-    compare(
-        &["x"],
-        &|plan, [a, _]| crate::plan::Plan::edit(plan, |p| p.push_values(a, columns.clone())),
-        &|_, _| vec![vec![Some(7)], vec![None], vec![Some(7)]],
-    );
+    compare(&["x"], &|plan, [a, _]| plan.push_values(a, columns.clone()), &|_, _| {
+        vec![vec![Some(7)], vec![None], vec![Some(7)]]
+    });
 }
 
 #[test]
@@ -300,10 +298,7 @@ fn time_windows_follow_the_rows_of_a_table() {
     ] {
         let build = |plan: &mut Plan, [a, _]: [NodeId; 2]| {
             let timed = plan.with(a, &[("t", "CAST(v AS timestamp)")]);
-            crate::plan::Plan::edit(plan, |p| {
-                p.push_table_windows(timed, "t", window, &["g".to_owned()])
-            })
-            .unwrap()
+            plan.push_table_windows(timed, "t", window, &["g".to_owned()]).unwrap()
         };
         compare(&["k", WINDOW_START, WINDOW_END], &build, &|a, _| {
             let windows = |row: &Row| {

@@ -2,7 +2,7 @@
 
 use crate::format::NULL_KEY;
 use crate::ops::Functions;
-use crate::plan::released::{self, Plan};
+use crate::plan::Plan;
 use crate::plan::{Agg, Aggregate, Emit, How, Join, NodeOp, Window};
 use crate::test_plans::{TestPlan, agg, named};
 use crate::{Format, TestDriver, Type};
@@ -129,7 +129,7 @@ fn the_null_key_passes_through_a_topic_in_every_format() {
 
         let mut plan = Plan::default();
         let table = plan.source("t", "table", &ty);
-        let released::NodeOp::Source(source) = &mut plan.nodes[table].op else { unreachable!() };
+        let NodeOp::Source(source) = &mut plan.nodes[table].op else { unreachable!() };
         (source.key_format, source.key[0]) = (format.clone(), source.fields.remove(0));
         plan.sink(table, None);
         let records = writer.read_all("out");
@@ -170,7 +170,7 @@ fn a_key_with_any_null_matches_only_under_the_released_rules() {
             grace_ms,
             prefix: "r_".to_owned(),
         };
-        let joined = plan.push_standard(released::NodeOp::Join(join), inputs.into());
+        let joined = plan.push_standard(NodeOp::Join(join), inputs.into());
         plan.sink(joined, None);
         for (plan, expected) in [(plan.with_released_rules(), json!(7)), (plan, Value::Null)] {
             let mut driver = driver(&plan);
@@ -233,7 +233,7 @@ fn failed_values_are_reported_or_fail_a_strict_source() {
                 .map(|()| driver.dropped_records().to_string())
         };
         assert!(report(&plan).unwrap().contains(message), "{:?}", report(&plan));
-        let released::NodeOp::Source(source) = &mut plan.nodes[source].op else { unreachable!() };
+        let NodeOp::Source(source) = &mut plan.nodes[source].op else { unreachable!() };
         source.strict = true;
         assert_eq!(report(&plan).unwrap_err().code, crate::Code::BAD_MSG);
         assert_eq!(report(&plan.with_released_rules()).unwrap(), "");
@@ -274,7 +274,7 @@ fn a_full_join_by_key_reports_that_it_merges_null_keys() {
         prefix: "b_".to_owned(),
     };
     let mut plan = session.plan().clone();
-    let joined = plan.push_standard(released::NodeOp::Join(join), inputs.into());
+    let joined = plan.push_standard(NodeOp::Join(join), inputs.into());
     plan.sink(joined, None);
 
     let mut driver = with_null_keys(&plan);

@@ -1,6 +1,5 @@
 //! Each encoding becomes a field, and comes back unchanged.
 
-use super::released;
 use crate::{Matches, NodeOp, Plan, Rules};
 use serde_json::{Value, json};
 
@@ -14,10 +13,11 @@ fn chain(nodes: &[(Value, Option<&str>)]) -> Plan {
         all.push(json!({"op": op, "inputs": [input], "name": name}));
     }
 
-    let released = released::Plan::from_json(&json!({"nodes": all}).to_string()).unwrap();
-    let plan = Plan::from(&released);
+    let written = json!({"nodes": all}).to_string();
+    let plan = Plan::from_json(&written).unwrap();
     if plan.nodes[1].op != NodeOp::ToStream {
-        assert_eq!(plan.to_released(), released);
+        let stored: super::StoredPlan = serde_json::from_str(&written).unwrap();
+        assert_eq!(plan.to_json(), serde_json::to_string(&stored).unwrap());
     }
     plan
 }
