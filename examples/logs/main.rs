@@ -201,7 +201,7 @@ fn rates(bootstrap: &str, topic: &str, limit: u64) -> Anyhow<()> {
         .window(tumbling(Duration::from_secs(60)))
         .grace(Duration::from_secs(3600))
         .agg(&[count("lines"), sum("errors", "bad")]);
-    let rates = per_minute.with([("rate", "errors / lines")]);
+    let rates = per_minute.with([("rate", "divide(errors, lines)")]);
     rates.filter("lines >= 10 AND rate > 0.5").to("log-alerts");
 
     let app = App::start(

@@ -116,7 +116,7 @@ pub unsafe extern "C" fn wh_expr_parse(
         // SAFETY: guaranteed by the caller (tested: table.c, streams.c).
         let (expr, result) =
             unsafe { (text(expr, expr_len, "the expression")?, BatchOut::new(batch, view)?) };
-        result.put(Batch::text(json(&Expr::parse(expr)?)?))
+        result.put(Batch::text(json(&Expr::parse_sql(expr)?)?))
     })
 }
 

@@ -125,7 +125,7 @@ fn functions(
 /// SQL text of one expression as the plan's JSON.
 #[pyfunction]
 pub fn _parse_expr(text: &str) -> PyResult<String> {
-    let e = Expr::parse(text).map_err(|e| raise(&e))?;
+    let e = Expr::parse_sql(text).map_err(|e| raise(&e))?;
     serde_json::to_string(&e).map_err(|e| PyValueError::new_err(e.to_string()))
 }
 

@@ -65,9 +65,11 @@ def test_stored_queries_continue_from_their_state(root: Path) -> None:
             delete_input(d)
 
 
-def run_program(address: str, root: Path, script: str) -> None:
+def run_program(address: str, root: Path, script: str, condition: str = "") -> None:
     app = App("classic-program", address, state_dir=root / "state")
     app.sql(script)
+    if condition:
+        app.sql("SELECT qty, tags FROM sales").filter(condition).to("chosen")
     with app:
         app.wait_running(PATIENCE_S)
         app.catch_up(PATIENCE_S)
@@ -82,6 +84,21 @@ def test_a_ported_application_continues_from_its_state(root: Path) -> None:
         classic.write(d.address, 1)
         run_program(d.address, root, PORTED)
         classic.check_topics(d.address, classic.program(2))
+
+
+def test_a_deployed_program_does_not_start_with_a_changed_spelling(root: Path) -> None:
+    with start(root) as d:
+        for condition, remedy in [
+            ("qty / 2 > 1", r"divide\(a, b\) for a / b"),
+            ("tags[0] = 'a'", r"list_get\(list, n\)"),
+        ]:
+            with pytest.raises(wellhead.KafkaException, match=f"before Wellhead 0.6.0.*{remedy}"):
+                run_program(d.address, root, PORTED, condition)
+
+        # This records a plan of the new release, after which the spellings are the user's choice.
+        run_program(d.address, root, PORTED, "divide(qty, 2) > 1")
+        run_program(d.address, root, PORTED, "qty / 2 > 1")
+        classic.check_topics(d.address, classic.program(1))
 
 
 def test_an_unported_expression_does_not_continue_the_old_state(root: Path) -> None:

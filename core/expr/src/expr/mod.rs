@@ -1,6 +1,6 @@
 //! Scalar expressions over the columns of a chunk.
 //!
-//! An [`Expr`] is built in Rust ([`col`], [`lit`], [`call`]) or parsed from SQL ([`Expr::parse`]).
+//! An [`Expr`] is built in Rust ([`col`], [`lit`], [`call`]) or parsed ([`Expr::parse_sql`]).
 //! [`Bound`] type-checks it against a schema and evaluates it. [`functions`] lists the built-in
 //! functions.
 //!

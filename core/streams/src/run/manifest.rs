@@ -152,6 +152,9 @@ pub struct ManifestEntry {
     amends: Option<(i64, i64)>,
     /// Lets running members find the reason for a proposal.
     suspects: Vec<MisplacedRecord>,
+    /// False before release 0.6.0, in whose programs some strings had another meaning.
+    #[serde(default)]
+    has_postgres_strings: bool,
     pub manifest: Manifest,
 }
 
@@ -161,6 +164,7 @@ impl ManifestEntry {
             version: VERSION,
             amends: None,
             suspects: suspects.to_vec(),
+            has_postgres_strings: true,
             manifest: manifest.clone(),
         }
     }
@@ -176,6 +180,7 @@ impl ManifestEntry {
 pub struct ActiveManifest {
     pub generation: i64,
     pub offset: i64,
+    pub has_postgres_strings: bool,
     pub manifest: Manifest,
 }
 
@@ -231,7 +236,9 @@ impl ManifestHistory {
         }
         match self.0.get(&offset) {
             Some(entry) => {
-                Ok(Some(ActiveManifest { generation, offset, manifest: entry.manifest.clone() }))
+                let (has_postgres_strings, manifest) =
+                    (entry.has_postgres_strings, entry.manifest.clone());
+                Ok(Some(ActiveManifest { generation, offset, has_postgres_strings, manifest }))
             }
             None if generation == 0 && self.0.is_empty() => Ok(None),
             None => Err(Error::new(

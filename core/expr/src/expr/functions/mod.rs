@@ -21,6 +21,8 @@ mod nested;
 pub(super) mod postgres;
 #[cfg(test)]
 mod reference_tests;
+#[doc(hidden)]
+pub mod spellings;
 mod strings;
 mod substrings;
 mod time;
@@ -87,9 +89,9 @@ pub fn lookup(name: &str) -> Option<&'static Function> {
         f.name.eq_ignore_ascii_case(name) || f.aliases.iter().any(|a| a.eq_ignore_ascii_case(name))
     })
 }
-/// The functions that only SQL's typing generates.
+/// The functions that only SQL's typing and the builders' strings generate.
 pub(super) fn internal() -> impl Iterator<Item = &'static Function> {
-    internal::TABLE.iter().chain(postgres::TABLES.into_iter().flatten())
+    internal::TABLE.iter().chain(spellings::TABLE).chain(postgres::TABLES.into_iter().flatten())
 }
 /// Like [`lookup`], but an unknown name is an error that suggests the nearest one.
 pub fn find(name: &str) -> Result<&'static Function> {

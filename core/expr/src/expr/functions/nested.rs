@@ -182,6 +182,11 @@ fn json_column<'a>(
 }
 
 pub(super) fn list_get(args: &mut Args<'_>) -> Result<BoundCall> {
+    element(args, false)
+}
+
+/// With `starts_at_one`, a list has no element below 1. JSON arrays always start at 0.
+pub(super) fn element(args: &mut Args<'_>, starts_at_one: bool) -> Result<BoundCall> {
     if let Some(Type::Map(key, value)) = args.ty(0).cloned() {
         args.coerce(1, &key)?;
         return Ok(BoundCall::Kernel((*value).clone(), access::map_lookup(*value)));
@@ -205,7 +210,7 @@ pub(super) fn list_get(args: &mut Args<'_>) -> Result<BoundCall> {
     };
     Ok(BoundCall::Kernel(
         (*of).clone(),
-        strict(*of, |args, rows, nulls| {
+        strict(*of, move |args, rows, nulls| {
             let n = NumberArg::ints(&args[1]);
             let (list, step) = lists(&args[0]);
             let one = |i: usize| {
@@ -217,6 +222,7 @@ pub(super) fn list_get(args: &mut Args<'_>) -> Result<BoundCall> {
                     i64::from(list.value_offsets()[i * step + 1]),
                 );
                 let n = n.get(i);
+                let n = if starts_at_one { (n > 0).then(|| n - 1)? } else { n };
                 let at = if n < 0 { to.checked_add(n)? } else { from.checked_add(n)? };
                 (from..to).contains(&at).then_some(at as u32)
             };

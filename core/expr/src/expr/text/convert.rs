@@ -1,6 +1,7 @@
 //! Converts sqlparser's AST to [`Expr`], and rejects unsupported syntax.
 
 use super::{NameResolver, SourceText};
+use crate::expr::functions::spellings;
 use crate::expr::{
     DEPTH_MAX, Expr, PROCTIME, Scalar, call, datetime, functions, json, lambda, udf,
 };
@@ -25,11 +26,13 @@ pub struct ExprConverter<'a> {
     names: &'a dyn NameResolver,
     /// The start of the whole expression, for errors in nodes without a position.
     from: Location,
+    /// Whether the text has the [`spellings`] of a builder's string.
+    pub(super) is_builders: bool,
 }
 
 impl<'a> ExprConverter<'a> {
     pub fn new(source: SourceText<'a>, names: &'a dyn NameResolver) -> ExprConverter<'a> {
-        ExprConverter { source, names, from: Location { line: 0, column: 0 } }
+        ExprConverter { source, names, from: Location { line: 0, column: 0 }, is_builders: false }
     }
     pub fn expr(&self, t: &ParsedExpr) -> Result<Expr> {
         ExprConverter { from: t.at, ..*self }.subexpr(&t.e)
@@ -313,6 +316,11 @@ impl<'a> ExprConverter<'a> {
             B::Plus => "+",
             B::Minus => "-",
             B::Multiply => "*",
+            B::Divide if self.is_builders => {
+                let args = [sub(left)?, sub(right)?];
+                let has_float = args.iter().any(|arg| matches!(arg, Expr::Lit(Scalar::Float(_))));
+                return Ok(call(if has_float { "/" } else { spellings::DIVIDE }, args));
+            }
             B::Divide => "/",
             B::Modulo => "%",
             B::StringConcat => "||",
@@ -429,6 +437,10 @@ impl<'a> ExprConverter<'a> {
                     .convert(index, depth + 1)?
                 {
                     Expr::Lit(Scalar::String(s)) => json::PathStep::Key(s),
+                    index if self.is_builders => {
+                        base = call(spellings::SUBSCRIPT, [base, index]);
+                        continue;
+                    }
                     // An index inside a longer path is a path step. By itself it may also index a
                     // list.
                     Expr::Lit(Scalar::Int(n)) if chain.len() > 1 || json_of(&base).is_some() => {
@@ -584,6 +596,11 @@ impl<'a> ExprConverter<'a> {
         list.iter().map(one).collect()
     }
     fn scalar_call(&self, e: &ast::Expr, name: &str, args: Vec<Expr>) -> Result<Expr> {
+        let name = match (name.to_ascii_lowercase().as_str(), args.len()) {
+            ("to_timestamp", 1) if self.is_builders => spellings::TO_TIMESTAMP,
+            ("to_hex", 1) if self.is_builders => spellings::TO_HEX,
+            _ => name,
+        };
         let f = functions::find(name).map_err(|x| self.error_at(e, x.message()))?;
         Ok(call(f.name, args))
     }

@@ -149,8 +149,19 @@ fn too_deep(tokens: &[TokenWithSpan]) -> Option<usize> {
 }
 
 impl Expr {
-    /// Parses a SQL expression such as `price * 1.1 > 100 AND lower(side) = 'buy'`.
+    /// Parses a SQL expression such as `price * 1.1 > 100 AND lower(side) = 'buy'`, as the builders
+    /// do. `/`, subscripts, `to_timestamp` and `to_hex` have PostgreSQL's meaning.
+    pub fn parse_sql(text: &str) -> Result<Expr> {
+        Expr::read(text, true)
+    }
+
+    /// Parses the text that `Display` writes and plans store. There, `/` never truncates, and
+    /// subscripts start at 0.
     pub fn parse(text: &str) -> Result<Expr> {
+        Expr::read(text, false)
+    }
+
+    fn read(text: &str, is_builders: bool) -> Result<Expr> {
         let source = SourceText(text);
         let mut p = parser(text, &Sql)?;
         let at = p.peek_token_ref().span.start;
@@ -159,7 +170,9 @@ impl Expr {
         if rest.token != Token::EOF {
             return Err(source.error(rest.span.start, "expected the end of the expression"));
         }
-        ExprConverter::new(source, &DefaultResolver).expr(&ParsedExpr { e: tree, at })
+        let mut converter = ExprConverter::new(source, &DefaultResolver);
+        converter.is_builders = is_builders;
+        converter.expr(&ParsedExpr { e: tree, at })
     }
 }
 impl std::str::FromStr for Expr {

@@ -6,4 +6,5 @@
 pub mod empty_keys;
 mod expired_offsets;
 pub mod legacy_group;
+mod spellings;
 mod unrecorded_plan;

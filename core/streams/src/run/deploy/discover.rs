@@ -114,6 +114,7 @@ impl Deployer<'_> {
             has_new_version: false,
             deleted_sinks: Vec::new(),
         };
+        observed.check_spellings(self.program)?;
         self.find_deleted_sinks(&mut observed)?;
         if observed.active.is_none() {
             observed.recorded = self.legacy_manifest(&observed)?;
