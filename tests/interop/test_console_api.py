@@ -94,6 +94,7 @@ def test_filters_have_the_types_of_sql_and_of_the_registry(node, api):
     for condition in [
         f"id = {2**62 + 1}",
         "ok",
+        "(n::bigint + 2) / 2 = 1 AND to_timestamp_millis(n) > '1970-01-01'",
         "array_contains(tags, 't1')",
         "ok AND _timestamp < now() + INTERVAL '1 month'",
     ]:

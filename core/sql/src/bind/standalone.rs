@@ -5,17 +5,17 @@ use super::{Binder, Mode};
 use crate::plan::{ColumnId, TableOptions};
 use crate::syntax::Annotations;
 use crate::typing::Typed;
-use crate::{Catalog, Relation, SqlType};
+use crate::{Catalog, Postgres, Relation, SqlType};
 use sqlparser::tokenizer::Token;
 use std::collections::BTreeSet;
 use wellhead_base::{Error, Result};
 use wellhead_expr::expr::col;
-use wellhead_expr::expr::text::{SourceText, Sql, parser};
+use wellhead_expr::expr::text::{SourceText, parser_of_tokens, tokenize};
 
 /// Any name is a column of the type that `type_of` returns, and the result reads it by that name.
 /// Call it within [`crate::with_large_stack`].
 pub fn bind_expression(text: &str, type_of: &dyn Fn(&str) -> SqlType) -> Result<Typed> {
-    let (source, mut parser) = (SourceText(text), parser(text, &Sql)?);
+    let (source, mut parser) = (SourceText(text), parser_of_tokens(text, tokenize(text)?, true)?);
     let tree = parser.parse_expr().map_err(|e| source.parser(e, parser.peek_token().span.start))?;
     let rest = parser.peek_token();
     if rest.token != Token::EOF {
@@ -28,7 +28,8 @@ pub fn bind_expression(text: &str, type_of: &dyn Fn(&str) -> SqlType) -> Result<
     let column = |name: &str| Binding::new("", name, Typed::new(col(name), type_of(name)));
     let inputs = words.collect::<BTreeSet<_>>().into_iter().map(column).collect();
 
-    let annotations = Annotations { script: text.into(), ..Annotations::default() };
+    let postgres = Some(Postgres::default());
+    let annotations = Annotations { script: text.into(), postgres, ..Annotations::default() };
     let mut binder = Binder::new(&annotations, &NoRelations, Mode::Continuous);
     binder.blocks.push(Block { inputs, clause: Clause::Where, ..Block::default() });
     let value = binder.expr(&tree)?;
