@@ -41,6 +41,8 @@ pub use describe::{Describer, NamedTarget};
 pub use postgres::column_name;
 pub use row::RowScope;
 pub use standalone::bind_expression;
+#[cfg(test)]
+pub(crate) use standalone::bind_in;
 pub(crate) use zones::has_time_zone;
 
 use binder::Binder;

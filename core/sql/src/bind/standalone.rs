@@ -15,7 +15,17 @@ use wellhead_expr::expr::text::{SourceText, parser_of_tokens, tokenize};
 /// Any name is a column of the type that `type_of` returns, and the result reads it by that name.
 /// Call it within [`crate::with_large_stack`].
 pub fn bind_expression(text: &str, type_of: &dyn Fn(&str) -> SqlType) -> Result<Typed> {
-    let (source, mut parser) = (SourceText(text), parser_of_tokens(text, tokenize(text)?, true)?);
+    bind_in(Some(Postgres::default()), text, type_of)
+}
+
+/// Without `postgres`, it has the engine's typing, as a stored classic view does.
+pub(crate) fn bind_in(
+    postgres: Option<Postgres>,
+    text: &str,
+    type_of: &dyn Fn(&str) -> SqlType,
+) -> Result<Typed> {
+    let (source, mut parser) =
+        (SourceText(text), parser_of_tokens(text, tokenize(text)?, postgres.is_some())?);
     let tree = parser.parse_expr().map_err(|e| source.parser(e, parser.peek_token().span.start))?;
     let rest = parser.peek_token();
     if rest.token != Token::EOF {
@@ -28,7 +38,6 @@ pub fn bind_expression(text: &str, type_of: &dyn Fn(&str) -> SqlType) -> Result<
     let column = |name: &str| Binding::new("", name, Typed::new(col(name), type_of(name)));
     let inputs = words.collect::<BTreeSet<_>>().into_iter().map(column).collect();
 
-    let postgres = Some(Postgres::default());
     let annotations = Annotations { script: text.into(), postgres, ..Annotations::default() };
     let mut binder = Binder::new(&annotations, &NoRelations, Mode::Continuous);
     binder.blocks.push(Block { inputs, clause: Clause::Where, ..Block::default() });

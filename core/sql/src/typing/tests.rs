@@ -1,9 +1,10 @@
-//! Checks typing against `vectors/types.tsv`, and against the expressions of released queries.
+//! Checks the engine's typing against `vectors/types.tsv` and the expressions of released queries.
 
 use super::literals::{int, string};
 use super::*;
+use crate::bind::bind_in;
 use crate::plan::rewrite;
-use crate::{SqlType, bind_expression, with_large_stack};
+use crate::{SqlType, with_large_stack};
 use arrow_array::cast::AsArray;
 use wellhead_base::env::Rng;
 use wellhead_base::{Error, Result};
@@ -42,7 +43,7 @@ impl Row {
     fn bind(&self, text: &str) -> Result<Typed> {
         let column = |name: &str| self.columns.iter().find(|c| c.expr == col(name));
         let type_of = |name: &str| column(name).map_or(SqlType::Null, |c| c.ty.clone());
-        with_large_stack(|| bind_expression(text, &type_of))
+        with_large_stack(|| bind_in(None, text, &type_of))
     }
 
     /// The type and the text of a value. A counted failure is an error.

@@ -43,11 +43,12 @@ fn bind_as(name: &str, args: &mut Args<'_>) -> Result<BoundCall> {
 #[cfg(test)]
 mod tests {
     use crate::Schema;
+    use crate::chunk::Chunk;
     use crate::expr::{Bound, Expr};
 
     fn value(e: &Expr) -> String {
-        let bound = Bound::new(e, &Schema::new(Vec::new(), 0).unwrap()).unwrap();
-        let value = bound.constant().expect("it reads no column").clone();
+        let row = Chunk::new(Schema::new(Vec::new(), 0).unwrap(), Vec::new(), vec![0]);
+        let value = Bound::new(e, &row.schema).unwrap().eval(&row).unwrap();
         arrow_cast::display::array_value_to_string(&value, 0).unwrap()
     }
 
