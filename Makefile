@@ -112,12 +112,12 @@ DEMO := $(CARGO_TARGET_DIR)/demo
 DEMO_CARGO := --profile demo --no-default-features
 DEMO_NOTE := This build is mostly unoptimized. For real speeds, run: make demo RELEASE=1
 demo-steps: $(if $(filter serve,$(MODE)),quick)
-demo-steps: export WELLHEAD_COMMAND := $(QUICK)/bin/wellhead
+demo-steps: export WELLHEAD_BIN := $(QUICK)/bin/wellhead
 else
 DEMO := $(BIN)
 DEMO_CARGO := --release
 DEMO_NOTE := This is the release build.
-demo-steps: export WELLHEAD_COMMAND := $(CURDIR)/build/demo-venv/bin/wellhead
+demo-steps: export WELLHEAD_BIN := $(CURDIR)/build/demo-venv/bin/wellhead
 endif
 
 demo: ## flights from Go, through windows in Python, to Rust [RELEASE=1] [MODE=serve|HOST:PORT]
@@ -244,7 +244,7 @@ test-confluent-python: test-setup ## confluent-kafka-python's own tests: FROM=it
 	WELLHEAD_BIN=$(DEBUG)/wellhead $(TEST_PY) tests/interop/confluent_python.py $(FROM)
 
 hostile: ## every malformed answer of a hostile broker, not a tenth of them
-	WELLHEAD_HOSTILE=1 cargo test --locked --workspace --test hostile -- --nocapture
+	WELLHEAD_ROUNDS=10 cargo test --locked --workspace --test hostile -- --nocapture
 
 # ---- Simulations
 
@@ -376,10 +376,10 @@ test-release: tools test-packages released ## packages, upgrades, seeds, fuzzing
 	@$(MAKE) instructions UPDATE=
 	@$(STEP) simulations $(MAKE) sim sim-regressions
 	@$(STEP) "a million jobs" cargo test --locked -q -p wellhead-state --lib a_million -- --ignored
-	@$(STEP) "streams simulations" env WELLHEAD_SEEDS=60 cargo test --locked --quiet \
+	@$(STEP) "streams simulations" env WELLHEAD_SEED=0..60 cargo test --locked --quiet \
 		-p wellhead-streams --lib -- sim::a_count_is sim::an_idle_member sim::rows_that_wait \
 		_repartitions_count_once live_outer_joins
-	@$(STEP) fuzzing $(MAKE) fuzz FUZZ_SEED=1
+	@$(STEP) fuzzing $(MAKE) fuzz WELLHEAD_SEED=1
 	@$(STEP) "other platforms" $(MAKE) check-platforms
 	@$(MAKE) skips
 
@@ -399,24 +399,24 @@ soak: build sim-bugs soak-border hostile ## ten times the seeds, more kills, lea
 	@$(SIM)/wellhead-cluster-sim --seeds 1000 --from 1000000101
 	@$(SIM)/wellhead-cluster-sim --seeds 1000 --from 2000000101
 	export PROPTEST_RNG_SEED=$$RANDOM; echo "seed $$PROPTEST_RNG_SEED"; $(MAKE) test-rust
-	WELLHEAD_SEEDS=20 cargo test --workspace --lib -- edited_chains pipeline_edits
-	cd python && WELLHEAD_SEED_RANGE=1000:200 WELLHEAD_KILL_ROUNDS=50 \
+	WELLHEAD_SEED=0..20 cargo test --workspace --lib -- edited_chains pipeline_edits
+	cd python && WELLHEAD_SEED=1000..1200 WELLHEAD_ROUNDS=50 \
 		$(PY) -m pytest -q tests/test_oracle.py tests/test_nexmark.py
-	cd python && WELLHEAD_SEED_RANGE=1000:1000 \
+	cd python && WELLHEAD_SEED=1000..2000 \
 		$(PY) -m pytest -q tests/test_statements.py -k 'test_driver or test_one_off'
-	cd python && WELLHEAD_SEED_RANGE=1000:100 \
+	cd python && WELLHEAD_SEED=1000..1100 \
 		$(PY) -m pytest -q tests/test_statements.py -k 'test_processes or test_every_commit'
-	cd python && WELLHEAD_SEED_RANGE=1000:300 $(PY) -m pytest -q tests/test_sql_differential.py
-	WELLHEAD_SEED=$$RANDOM WELLHEAD_FAULT_ROUNDS=60 WELLHEAD_KILL_ROUNDS=300 \
-		$(PY) -m pytest -q tests/interop/test_faults.py tests/interop/test_kill.py
-	WELLHEAD_EVENT_STORE_ROUNDS=20 $(PY) -m pytest -q tests/interop/test_event_store_faults.py
+	cd python && WELLHEAD_SEED=1000..1300 $(PY) -m pytest -q tests/test_sql_differential.py
+	WELLHEAD_SEED=$$RANDOM WELLHEAD_ROUNDS=60 $(PY) -m pytest -q tests/interop/test_faults.py
+	WELLHEAD_SEED=$$RANDOM WELLHEAD_ROUNDS=300 $(PY) -m pytest -q tests/interop/test_kill.py
+	WELLHEAD_ROUNDS=20 $(PY) -m pytest -q tests/interop/test_event_store_faults.py
 
 soak-border: lib venv-test wheel asan ## Go's checkers, and 10,000 opens and closes of everything
-	cd go && WELLHEAD_LEAK_ROUNDS=10000 \
+	cd go && WELLHEAD_ROUNDS=10000 \
 		go test -count=1 -timeout 60m -run TestOpenAndCloseLeavesNothing ./kafka ./streams
 	cd go && GOEXPERIMENT=cgocheck2 go test -count=1 -timeout 30m ./kafka ./streams
 	cd go && go test -asan -count=1 -timeout 30m ./kafka ./streams
-	cd python && WELLHEAD_LEAK_ROUNDS=10000 \
+	cd python && WELLHEAD_ROUNDS=10000 \
 		$(PY) -m pytest -q tests/test_lifecycle.py -k nothing_is_left
 
 # The stable compiler has AddressSanitizer behind an unstable flag, for a target that is named.

@@ -2,7 +2,7 @@
 over the same JSON lines.
 
 Each run is a new process. The figure is CPU time without start-up, and Wellhead's includes the
-broker's. WELLHEAD_COMPARE_SQL_COPIES=10 repeats the flights ten times.
+broker's.
 
 `time_range` repeats a query of the last 1 % of a growing topic, beside a full scan."""
 
@@ -18,7 +18,6 @@ from datetime import UTC, datetime
 from common import BUILD, REPO, Figures, Wellhead, run, section, spread, table, timed, warn
 from settings import scaled
 
-COPIES = int(os.environ.get("WELLHEAD_COMPARE_SQL_COPIES", "1"))
 STARTUP = "SELECT 1 AS n"
 SIDES = ("wellhead", "wellhead, cached", "duckdb, Parquet", "duckdb, JSON")
 FILES = ("flights", "weather", "planes", "airlines")
@@ -75,11 +74,11 @@ print(json.dumps({"cpu_ms": cpu * 1000, "startup_ms": started * 1000}))
 """ % (FILES,)
 PREPARE = """
 import duckdb, sys
-folder, copies = sys.argv[1:]
+folder = sys.argv[1]
 duckdb.sql("SET enable_progress_bar = false")  # a slow machine would have it among the answers
 for t in %r:
     duckdb.sql(f"CREATE TABLE {t} AS FROM read_csv('{folder}/{t}.csv', nullstr='NA', sample_size=-1)")
-    rows = " UNION ALL ".join([f"SELECT * FROM {t}"] * (int(copies) if t == "flights" else 1))
+    rows = f"SELECT * FROM {t}"
     duckdb.sql(f"COPY ({rows}) TO '{folder}/{t}.parquet'")
     duckdb.sql(f"COPY ({rows}) TO '{folder}/{t}.json' (FORMAT json)")
     named = {"BIGINT": "bigint", "DOUBLE": "double precision", "TIMESTAMP": "timestamptz(3)"}
@@ -133,7 +132,7 @@ def measure_query(f, broker, data, declarations, name):
 def measure(f, names):
     data = BUILD / "flights"
     run([sys.executable, REPO / "examples" / "flights" / "data.py", data])
-    declarations = run([sys.executable, "-c", PREPARE, data, COPIES])
+    declarations = run([sys.executable, "-c", PREPARE, data])
     selected = [name for name in QUERIES if not names or name in names]
     with Wellhead(**{"wellhead.durability": "page-cache"}) as broker:
         for t in FILES:
@@ -158,7 +157,7 @@ def report(f, names):
     startups = [[ms for runs in values(side, "startup_ms") for ms in runs] for side in SIDES]
     body.append(["start-up (subtracted)", *map(spread, startups)])
     text = (
-        f"The flights of 2013 ({336_776 * COPIES:,} rows, with planes, airlines and weather): "
+        "The flights of 2013 (336,776 rows, with planes, airlines and weather): "
         "`wellhead shell` reads topics of JSON, and DuckDB reads Parquet or the same JSON lines. "
         "Each run is a new process. "
         "The scan cache is off by default; a cached query "

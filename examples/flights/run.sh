@@ -3,12 +3,12 @@
 # usage: run.sh serve|embedded|HOST:PORT DATA BIN PYTHON FLIGHTS_GO
 # serve: uses `wellhead serve`. embedded: the Rust program hosts the broker for the others.
 # HOST:PORT: uses that Kafka cluster. The first two start a temporary broker on a free port.
-# WELLHEAD_COMMAND=PATH replaces the command in BIN.
+# WELLHEAD_BIN=PATH replaces the command in BIN.
 # REPLAY=1 also reads the departures back with consumer groups and by replay.
 # KEEP_DATA=DIR replaces DIR with the temporary broker's data directory at the end.
 set -euo pipefail
 mode=$1 data=$2 bin=$3 python=$4 flights_go=$5
-wellhead=${WELLHEAD_COMMAND:-$bin/wellhead}
+wellhead=${WELLHEAD_BIN:-$bin/wellhead}
 here=$(cd "$(dirname "$0")" && pwd)
 tmp=$(mktemp -d)
 server=

@@ -162,7 +162,7 @@ impl Program {
 
 /// WELLHEAD_SEED, or a fixed one; the programs print it.
 fn seed() -> String {
-    std::env::var("WELLHEAD_SEED").unwrap_or_else(|_| "20261226".to_owned())
+    wellhead_base::testing::seed(20_261_226).to_string()
 }
 
 #[test]

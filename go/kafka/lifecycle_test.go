@@ -181,8 +181,8 @@ func TestBrokerDirectoryIsLocked(t *testing.T) {
 
 // The warning goes to standard error unless logging is off.
 func TestUnreachableClusterIsLogged(t *testing.T) {
-	if address := os.Getenv("WELLHEAD_TEST_NOWHERE"); address != "" {
-		if os.Getenv("WELLHEAD_TEST_SILENT") != "" {
+	if address, silent, isChild := strings.Cut(os.Getenv("WELLHEAD_TEST_CHILD"), ","); isChild {
+		if silent != "" {
 			must(t, SetLogLevel(LogOff))
 		}
 		p, err := NewProducer(&ConfigMap{"bootstrap.servers": address, "message.timeout.ms": 1500})
@@ -194,7 +194,7 @@ func TestUnreachableClusterIsLogged(t *testing.T) {
 	address := refusingAddress(t)
 	for _, silent := range []string{"", "yes"} {
 		cmd := exec.Command(os.Args[0], "-test.run=^TestUnreachableClusterIsLogged$")
-		cmd.Env = append(os.Environ(), "WELLHEAD_TEST_NOWHERE="+address, "WELLHEAD_TEST_SILENT="+silent)
+		cmd.Env = append(os.Environ(), "WELLHEAD_TEST_CHILD="+address+","+silent)
 		var got strings.Builder
 		cmd.Stderr = &got
 		must(t, cmd.Run())

@@ -21,7 +21,7 @@ import (
 
 // leakRounds is how often things are opened and closed; `make soak` takes 10,000.
 func leakRounds(t *testing.T, otherwise int) int {
-	text := os.Getenv("WELLHEAD_LEAK_ROUNDS")
+	text := os.Getenv("WELLHEAD_ROUNDS")
 	if text == "" {
 		return otherwise
 	}

@@ -112,7 +112,7 @@ func TestShareWorkersKeepAJobAcrossARestart(t *testing.T) {
 }
 
 func TestShareWorkersRunTheJobsOfACrashAlone(t *testing.T) {
-	const jobs, variable = 3, "WELLHEAD_TEST_CRASHING_WORKER"
+	const jobs, variable = 3, "WELLHEAD_TEST_CHILD"
 	options := WorkerOptions{Workers: jobs}
 	var running atomic.Int32
 	if address := os.Getenv(variable); address != "" {

@@ -240,7 +240,7 @@ func TestInvalidConfig(t *testing.T) {
 
 // leakRounds is how often things are opened and closed; `make soak` takes more.
 func leakRounds(t *testing.T, otherwise int) int {
-	text := os.Getenv("WELLHEAD_LEAK_ROUNDS")
+	text := os.Getenv("WELLHEAD_ROUNDS")
 	if text == "" {
 		return otherwise
 	}

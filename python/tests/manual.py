@@ -14,7 +14,7 @@ from pathlib import Path
 
 REPO = Path(__file__).resolve().parents[2]
 #: A block that takes this long hangs.
-BLOCK_SECONDS_MAX = float(os.environ.get("WELLHEAD_MANUAL_TIMEOUT", 300))
+BLOCK_SECONDS_MAX = 300
 SUFFIXES = {"sh": "sh", "python": "py", "sql": "sql", "go": "go"}
 #: Runs a command in a new network namespace, which has only its own loopback interface.
 ISOLATE = [
@@ -170,7 +170,6 @@ def run_page(page: Path, scratch: Path) -> None:
         (scratch / "bin/wellhead").symlink_to(Path(command).resolve())
     env = {k: v for k, v in os.environ.items() if not re.match(r"(?i)WELLHEAD_|KAFKA_|.*_proxy", k)}
     env["PATH"] = f"{scratch}/bin:{Path(sys.executable).parent}:{env['PATH']}"
-    env["WELLHEAD_MANUAL_TIMEOUT"] = str(BLOCK_SECONDS_MAX)
     program = "import manual, sys; sys.tracebacklimit = 0; manual._run_isolated(*sys.argv[1:])"
     runner = subprocess.Popen(
         [*ISOLATE, sys.executable, "-c", program, page, scratch],

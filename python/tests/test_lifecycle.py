@@ -1,6 +1,6 @@
 """What lives longer or shorter than it should: forks, the interpreter's end, closes under load, what is left after many rounds.
 
-WELLHEAD_LEAK_ROUNDS says how many rounds of opening and closing (`make soak` takes 10,000)."""
+WELLHEAD_ROUNDS says how many rounds of opening and closing (`make soak` takes 10,000)."""
 
 import gc
 import os
@@ -11,12 +11,13 @@ import threading
 import time
 
 import pytest
+import testkit
 from conftest import NOWHERE
 
 import wellhead
 from wellhead import AdminClient, Consumer, KafkaException, Producer
 
-ROUNDS = int(os.environ.get("WELLHEAD_LEAK_ROUNDS", "150"))
+ROUNDS = testkit.rounds(150)
 linux = pytest.mark.skipif(not sys.platform.startswith("linux"), reason="reads /proc")
 
 ALL = f"""

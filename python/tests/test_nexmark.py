@@ -1,7 +1,7 @@
 """Nexmark through programs of streams, against DuckDB's answers over the same events: exactly equal, whatever the batches, partitions and restarts.
 
 A seed decides the events, the order in which they come, how they are cut into batches, what partition each is in and when the program
-restarts; it is in the test's name. WELLHEAD_SEED_RANGE=FIRST:COUNT runs others. That a row more or less makes these tests fail is a
+restarts; it is in the test's name. WELLHEAD_SEED=FROM..TO runs others. That a row more or less makes these tests fail is a
 test by itself (`test_a_lost_row_is_seen`).
 """
 
@@ -15,13 +15,14 @@ from collections import Counter
 
 import nexmark as nx
 import pytest
+from testkit import rounds, seeds
 
 import wellhead
 import wellhead.streams as ws
 from wellhead.admin import NewTopic
 
-FIRST, COUNT = map(int, os.environ.get("WELLHEAD_SEED_RANGE", "1:3").split(":"))
-SEEDS = range(FIRST, FIRST + COUNT)
+SEEDS = seeds(range(1, 4))
+FIRST = SEEDS[0]
 EVENTS = 2_500
 #: A commit or stop that takes this long hangs. One poll of all queries needs up to 5 s of CPU time
 #: on the test build, and other suites can leave it a tenth of a core.
@@ -278,10 +279,9 @@ def test_the_same_against_a_broker(stage):
 
 def test_the_same_with_kills(stage, python):
     """The program in a process of its own, which is killed while the events come: state counts nothing twice, and nothing is lost."""
-    rounds = int(os.environ.get("WELLHEAD_KILL_ROUNDS", "3"))
     rest = stage.events[: -nx.TAIL]
     with wellhead.Producer(stage.servers) as producer:
-        for left in range(rounds, 0, -1):
+        for left in range(rounds(3), 0, -1):
             p = python(CHILD, os.path.dirname(__file__), *stage.program, start=True)
             assert p.stdout.readline() == "running\n", p.communicate()
             take = len(rest) // left
@@ -298,7 +298,7 @@ def test_the_same_with_kills(stage, python):
 
 CHILD = """
 import sys
-sys.path.insert(0, sys.argv[1])
+sys.path[:0] = [sys.argv[1], sys.argv[1] + "/../../tests/kit"]
 import test_nexmark
 app = test_nexmark.all_queries(*sys.argv[2:])
 app.start().wait_running(60)

@@ -2,14 +2,13 @@
 
 A seed decides the rows (with nulls, deletions, out-of-order times), the program (a shape, with its filters, windows, aggregates and
 joins drawn), and how the rows come: the batches, the partitions, the restarts. Both sides get expressions as one SQL text. It is in the
-test's name; WELLHEAD_SEED_RANGE=FIRST:COUNT runs others.
+test's name; WELLHEAD_SEED=FROM..TO runs others.
 
 What is compared: of a stream all rows, of a table the last one of each key. Floats are multiples of a quarter, so that sums are exact in
 any order; times are unique, so that the first and the last of a group are determined.
 """
 
 import json
-import os
 import random
 import zlib
 from collections import Counter
@@ -18,11 +17,12 @@ from typing import NamedTuple
 import duckdb
 import pyarrow
 import pytest
+from testkit import seeds
 
 import wellhead.streams as ws
 from wellhead.streams import functions as F
 
-FIRST, COUNT = map(int, os.environ.get("WELLHEAD_SEED_RANGE", "1:8").split(":"))
+SEEDS = seeds(range(1, 9))
 T0 = 1_600_000_000_000
 #: From the first row to the last, and a time at which every window is closed.
 SPAN_MS, END = 60_000, T0 + 100_000_000
@@ -311,7 +311,7 @@ def feed(driver, rows, r, counts):
 
 
 @pytest.mark.parametrize("shape", SHAPES, ids=lambda s: s.__name__)
-@pytest.mark.parametrize("seed", range(FIRST, FIRST + COUNT))
+@pytest.mark.parametrize("seed", SEEDS)
 def test_streaming_is_batch(seed, shape):
     r = random.Random(f"{seed} {shape.__name__}")
     app = ws.App("oracle", "localhost:1")

@@ -1,6 +1,6 @@
 """Generated one-off queries over generated rows: both engines give DuckDB's rows, in its order.
 
-WELLHEAD_SEED_RANGE=1000:500 runs 500 seeds from 1000 on.
+WELLHEAD_SEED=1000..1500 runs other seeds.
 """
 
 import datetime
@@ -9,8 +9,8 @@ from decimal import Decimal
 
 import duckdb
 import pytest
-from differential import seeds
 from one_off import ENGINES, connect
+from testkit import seeds
 
 COLUMNS = "k text, g bigint, x bigint, f double precision, b boolean, ts timestamp"
 START = datetime.datetime(2023, 11, 14, 22, 13, 20)

@@ -1,6 +1,6 @@
 """Through a real broker, one-off queries on both engines and stored views must give DuckDB's rows.
 
-WELLHEAD_SEED_RANGE=1000:100 runs 100 seeds from 1000 on.
+WELLHEAD_SEED=1000..1100 runs other seeds.
 """
 
 import json
@@ -9,6 +9,7 @@ import time
 from collections import Counter
 
 import pytest
+from testkit import seeds
 
 import wellhead
 from wellhead.dbapi import ProgrammingError
@@ -16,7 +17,6 @@ from wellhead.dbapi import ProgrammingError
 pytest.importorskip("duckdb")
 
 import duckdb
-from differential import seeds
 from differential.relational import DOMAINS, Generator, Relation
 from differential.server import BINARY, TIMEOUT, Server
 from one_off import ENGINES

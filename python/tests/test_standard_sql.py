@@ -5,7 +5,6 @@ before any input and after every batch. WELLHEAD_SEED draws other rows.
 """
 
 import json
-import os
 import random
 import re
 from collections import Counter
@@ -17,6 +16,7 @@ from zlib import crc32
 import duckdb
 import pytest
 from sql_oracle import comparable
+from testkit import first_seed
 
 import wellhead.streams as ws
 
@@ -42,7 +42,7 @@ Step = tuple[dict[str, list[tuple[Any, int, int]]], duckdb.DuckDBPyConnection]
 
 @pytest.fixture(scope="module")
 def steps() -> list[Step]:
-    rng = random.Random(int(os.environ.get("WELLHEAD_SEED", "1")))
+    rng = random.Random(first_seed(1))
     contents: dict[str, dict[int, Any]] = {name: {} for name in KINDS}
     steps: list[Step] = []
     for step in range(BATCHES + 1):

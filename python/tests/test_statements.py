@@ -1,6 +1,6 @@
 """Differential tests of whole SQL statements: every engine must give DuckDB's result.
 
-WELLHEAD_SEED_RANGE=1000:500 runs 500 seeds from 1000 on.
+WELLHEAD_SEED=1000..1500 runs other seeds.
 Seeds from 1000000 on draw nested statements.
 """
 
@@ -9,13 +9,13 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from testkit import seeds
 
 import wellhead
 
 pytest.importorskip("duckdb")
 pytest.importorskip("pyarrow")
 
-from differential import seeds
 from differential.commits import check_commits, follows_input
 from differential.engines import difference, in_duckdb, in_one_off_query, in_test_driver
 from differential.nested import FIRST_SEED, draw_case

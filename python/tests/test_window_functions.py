@@ -1,11 +1,10 @@
 """Window functions and unbounded joins against DuckDB, with nulls, ties, updates and deletions.
 
 A seed decides the rows, their disorder, the batches and the restarts.
-WELLHEAD_SEED_RANGE=FIRST:COUNT runs others.
+WELLHEAD_SEED=FROM..TO runs others.
 """
 
 import functools
-import os
 import random
 import zlib
 from typing import Any
@@ -14,10 +13,11 @@ import duckdb
 import pyarrow
 import pytest
 from sql_oracle import Batch, assert_same, run_continuous, windows
+from testkit import seeds
 
 import wellhead.streams as ws
 
-FIRST, COUNT = map(int, os.environ.get("WELLHEAD_SEED_RANGE", "1:1").split(":"))
+SEEDS = seeds(range(1, 2))
 PARTITIONS = {"a": 3, "b": 2, "t": 2}
 COLUMNS = "id int, g string, v int, ts timestamp"
 DECLARE = f"""
@@ -119,7 +119,7 @@ def world(seed: int) -> tuple[list[Batch], duckdb.DuckDBPyConnection]:
 
 
 @pytest.mark.parametrize("sql", QUERIES, ids=range(len(QUERIES)))
-@pytest.mark.parametrize("seed", range(FIRST, FIRST + COUNT))
+@pytest.mark.parametrize("seed", SEEDS)
 def test_results_equal_duckdb(seed: int, sql: str) -> None:
     batches, db = world(seed)
     app = ws.App("windows", "localhost:1")

@@ -191,7 +191,7 @@ fn a_cluster_outlives_cuts_stops_and_a_full_disk() {
     if !net::within_namespaces("a_cluster_outlives_cuts_stops_and_a_full_disk") {
         return;
     }
-    let seed = std::env::var("WELLHEAD_SEED").map_or(0, |s| s.parse().expect("a number"));
+    let seed = wellhead_base::testing::seed(0);
     let (mut faults, mut rng) = (FAULTS, Rng::seeded(seed));
     if seed != 0 {
         (1..faults.len()).rev().for_each(|i| faults.swap(i, rng.below(i as u64 + 1) as usize));

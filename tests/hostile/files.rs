@@ -193,8 +193,7 @@ fn damage(what: &str, path: &Path, victim: &Path, rng: &mut Rng) {
 #[test]
 fn a_tampered_file_yields_correct_data_or_a_clear_error() {
     let alone = run_exclusively();
-    let seed: u64 =
-        std::env::var("WELLHEAD_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(20_261_128);
+    let seed: u64 = wellhead_base::testing::seed(20_261_128);
     println!("WELLHEAD_SEED={seed}");
     let mut rng = Rng::seeded(seed);
 

@@ -350,15 +350,13 @@ fn run_case(proxy: &Proxy, case: &Case) -> (bool, Option<Error>) {
     (mutated > 0, first.err())
 }
 
-/// `WELLHEAD_HOSTILE=n` takes every n-th case (1: all of them), from one that the seed says.
+/// Each round is a tenth of the cases, which the seed selects, so `WELLHEAD_ROUNDS=10` runs all.
 #[test]
 fn clients_report_corrupt_responses_and_recover() {
     let alone = run_exclusively();
-    let every: usize =
-        std::env::var("WELLHEAD_HOSTILE").ok().and_then(|s| s.parse().ok()).unwrap_or(10);
-    let seed: u64 =
-        std::env::var("WELLHEAD_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(20_261_128);
-    println!("WELLHEAD_SEED={seed} WELLHEAD_HOSTILE={every}");
+    let tenths = wellhead_base::testing::rounds(1);
+    let seed: u64 = wellhead_base::testing::seed(20_261_128);
+    println!("WELLHEAD_SEED={seed} WELLHEAD_ROUNDS={tenths}");
 
     let all = Arc::new(definitions());
     let stop = Arc::new(AtomicBool::new(false));
@@ -370,7 +368,7 @@ fn clients_report_corrupt_responses_and_recover() {
     for i in (1..cases.len()).rev() {
         cases.swap(i, rng.below(i as u64 + 1) as usize);
     }
-    cases.truncate(count / every);
+    cases.truncate(count * tenths / 10);
 
     let before = MEMORY.current_usage();
     MEMORY.reset_peak_usage();

@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
 import wellhead
-from test_faults import drain
+from conftest import drain
 
 TOPIC, PARTITIONS, WRITERS = "accounts", 3, 16
 ACCOUNTS = ["ann", "bob", "eve", "joe"]

@@ -12,6 +12,7 @@ import pytest
 
 REPO = Path(__file__).resolve().parents[2]
 WELLHEAD = os.environ.get("WELLHEAD_BIN") or str(Path(os.environ["CARGO_TARGET_DIR"]) / "release" / "wellhead")
+QUICK = {"reconnect.backoff.ms": 5, "reconnect.backoff.max.ms": 50, "retry.backoff.ms": 5, "log_level": 0}
 
 
 def skip(what: str) -> None:
@@ -27,6 +28,24 @@ def need(tool: str) -> str:
     if path is None:
         skip(f"{tool} is not installed")
     return path
+
+
+def drain(server, topic, partitions=1):
+    """Everything in the topic: (partition, offset, key, value)."""
+    import confluent_kafka as ck
+
+    consumer = ck.Consumer({"bootstrap.servers": server.address, "group.id": "drain", "auto.offset.reset": "earliest", "enable.partition.eof": True, **QUICK})
+    consumer.assign([ck.TopicPartition(topic, p, ck.OFFSET_BEGINNING) for p in range(partitions)])
+    out, ended, deadline = [], set(), time.monotonic() + 60
+    while len(ended) < partitions:
+        assert time.monotonic() < deadline, f"{topic} cannot be read to its end"
+        for m in consumer.consume(1000, 0.5):
+            if m.error() is None:
+                out.append((m.partition(), m.offset(), m.key(), m.value()))
+            elif m.error().code() == ck.KafkaError._PARTITION_EOF:
+                ended.add(m.partition())
+    consumer.close()
+    return out
 
 
 class Server:

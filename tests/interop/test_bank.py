@@ -4,7 +4,6 @@ librdkafka books each transfer as a transaction of two postings, usually in two 
 """
 
 import json
-import os
 import random
 import threading
 from collections import Counter
@@ -15,6 +14,7 @@ from confluent_kafka import KafkaException, Producer
 from conftest import until
 from nodes import Nodes
 from sink_targets import Postgres, connection, eventually, queries
+from testkit import first_seed
 
 import wellhead
 
@@ -52,7 +52,7 @@ class Teller(threading.Thread):
     def __init__(self, servers):
         super().__init__(daemon=True)
         self.producer = Producer({"bootstrap.servers": servers, "transactional.id": "teller"})
-        self.rng = random.Random(os.environ.get("WELLHEAD_SEED", "1"))
+        self.rng = random.Random(str(first_seed(1)))
         self.balances, self.volume, self.transfers = Counter(), 0, 0
         self.stopped = threading.Event()
 

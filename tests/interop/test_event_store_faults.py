@@ -2,7 +2,6 @@
 
 import itertools
 import json
-import os
 import signal
 import subprocess
 import sys
@@ -16,8 +15,9 @@ from account_writers import ACCOUNTS, PARTITIONS, TOPIC
 from conftest import WELLHEAD, until
 from containers import Container, Network
 from test_deployment import start
+from testkit import rounds
 
-ROUNDS = int(os.environ.get("WELLHEAD_EVENT_STORE_ROUNDS", "1"))
+ROUNDS = rounds(1)
 # These addresses exist only in the test's network namespaces.
 NODES, CLIENTS = [f"192.0.2.{n}:9092" for n in (1, 2, 3)], "192.0.2.254"
 SERVERS = ",".join(NODES)

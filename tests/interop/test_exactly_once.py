@@ -3,7 +3,6 @@ output as one process without faults. WELLHEAD_SEED selects another schedule of 
 """
 
 import json
-import os
 import random
 import signal
 import subprocess
@@ -18,6 +17,7 @@ import confluent_kafka
 from conftest import Server, until
 from jvm import Jvm, Kafka
 from nodes import Nodes
+from testkit import first_seed
 
 import wellhead
 import wellhead.streams as ws
@@ -141,7 +141,7 @@ def frozen(member: Member) -> Iterator[None]:
 
 
 def check(address: str, home: Path, restart_broker: Callable[[], None] | None = None) -> None:
-    rng = random.Random(os.environ.get("WELLHEAD_SEED", "0"))
+    rng = random.Random(str(first_seed(0)))
     admin = wellhead.AdminClient({"bootstrap.servers": address})
     topic = NewTopic("orders", PARTITIONS, config={"retention.ms": "-1"})
     admin.create_topics([topic])["orders"].result(TIMEOUT_S)

@@ -8,14 +8,14 @@ import subprocess
 import time
 
 import pytest
-from conftest import WELLHEAD, Server, need, skip, until
+from conftest import QUICK, WELLHEAD, Server, drain, need, skip, until
+from testkit import first_seed, rounds
 
-ROUNDS = int(os.environ.get("WELLHEAD_FAULT_ROUNDS", "8"))
-QUICK = {"reconnect.backoff.ms": 5, "reconnect.backoff.max.ms": 50, "retry.backoff.ms": 5, "log_level": 0}
+ROUNDS = rounds(8)
 
 
 def seeded():
-    seed = int(os.environ.get("WELLHEAD_SEED", 20261226))
+    seed = first_seed(20261226)
     print(f"WELLHEAD_SEED={seed}")
     return random.Random(seed)
 
@@ -27,24 +27,6 @@ def create(server, name, partitions=1, **config):
     topic = NewTopic(name, partitions, 1, config={k.replace("_", "."): str(v) for k, v in config.items()})
     for f in admin.create_topics([topic]).values():
         f.result(30)
-
-
-def drain(server, topic, partitions=1):
-    """Everything in the topic: (partition, offset, key, value)."""
-    import confluent_kafka as ck
-
-    consumer = ck.Consumer({"bootstrap.servers": server.address, "group.id": "drain", "auto.offset.reset": "earliest", "enable.partition.eof": True, **QUICK})
-    consumer.assign([ck.TopicPartition(topic, p, ck.OFFSET_BEGINNING) for p in range(partitions)])
-    out, ended, deadline = [], set(), time.monotonic() + 60
-    while len(ended) < partitions:
-        assert time.monotonic() < deadline, f"{topic} cannot be read to its end"
-        for m in consumer.consume(1000, 0.5):
-            if m.error() is None:
-                out.append((m.partition(), m.offset(), m.key(), m.value()))
-            elif m.error().code() == ck.KafkaError._PARTITION_EOF:
-                ended.add(m.partition())
-    consumer.close()
-    return out
 
 
 def die_while_starting(server, seconds):

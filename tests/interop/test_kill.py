@@ -1,19 +1,19 @@
 """kill -9 under load: every acknowledged record is there, once, in order, at its offset; the group goes on where it was."""
 
-import os
 import random
 import threading
 import time
 
 from conftest import Server
+from testkit import first_seed, rounds
 
-ROUNDS = int(os.environ.get("WELLHEAD_KILL_ROUNDS", "50"))
+ROUNDS = rounds(50)
 
 
 def test_fifty_kills_lose_nothing_acknowledged(tmp_path, request):
     import confluent_kafka as ck
 
-    seed = int(os.environ.get("WELLHEAD_SEED", 20261226))
+    seed = first_seed(20261226)
     print(f"WELLHEAD_SEED={seed}")
     rng = random.Random(seed)
     server = Server(tmp_path / "data", ["-c", "num.partitions=3", "-c", "log.segment.bytes=2000000"])

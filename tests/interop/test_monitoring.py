@@ -1,7 +1,6 @@
 """The pipeline of docs/use-cases/monitoring.md: its alerts, and edits while nodes are killed."""
 
 import json
-import os
 import random
 import re
 import threading
@@ -18,6 +17,7 @@ from nodes import Nodes
 from opentelemetry.proto.trace.v1.trace_pb2 import TracesData
 from sink_targets import Postgres, connection, eventually, queries
 from test_silent_nodes import cluster
+from testkit import first_seed
 
 PAGE = (REPO / "docs/use-cases/monitoring.md").read_text()
 SCRIPT = re.findall(r"```sql\n(.*?)```", PAGE, re.S)[0]
@@ -76,7 +76,7 @@ class Services:
     """Sends spans in the order of their times, and keeps them for DuckDB."""
 
     def __init__(self, nodes):
-        self.nodes, self.rng = nodes, random.Random(os.environ.get("WELLHEAD_SEED", "1"))
+        self.nodes, self.rng = nodes, random.Random(str(first_seed(1)))
         self.now_ms = int(time.time() // 60 - 30) * 60_000
         self.oracle = duckdb.connect()
         self.oracle.execute(f"CREATE TABLE sent ({SPAN})")

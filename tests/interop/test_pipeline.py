@@ -5,7 +5,6 @@ Its SQL, sample input and output come from docs/use-cases/pipelines.md.
 
 import http.client
 import json
-import os
 import random
 import re
 from collections import Counter
@@ -17,6 +16,7 @@ from pathlib import Path
 from conftest import REPO, Server, until
 from nodes import Nodes
 from sink_targets import Postgres, Row, connection, eventually, folder_rows, queries
+from testkit import first_seed
 
 PAGE = (REPO / "docs/use-cases/pipelines.md").read_text()
 SQL = re.findall(r"```sql\n(.*?)```", PAGE, re.S)[0]
@@ -110,7 +110,7 @@ def top_pages(views: list[Row]) -> Ranking:
 
 def traffic(pipeline: Pipeline) -> Iterator[None]:
     """Each step sends a minute of views, from the middle of one window to that of the next."""
-    rng = random.Random(os.environ.get("WELLHEAD_SEED", "1"))
+    rng = random.Random(str(first_seed(1)))
     for second in range(0, 3600, 10):
         at = f"{(START + timedelta(seconds=second)).isoformat()}Z"
         for partition in range(PARTITIONS):

@@ -1,17 +1,16 @@
 """The dialect `postgres` gives the values of a real PostgreSQL, or refuses the statement."""
 
-import os
-
 import psycopg
 import pytest
 from postgres_expressions import each_form
 from postgres_oracle import is_ordered, run, same_rows, statements
 from sink_targets import USER, Postgres
+from testkit import first_seed
 
 import wellhead
 from wellhead._wellhead import _use_datafusion
 
-SEED = int(os.environ.get("WELLHEAD_SEED", "1"))
+SEED = first_seed(1)
 QUERIES = statements("queries.sql")
 #: A view computes this many expressions.
 VIEW_COLUMNS = 60

@@ -1,4 +1,4 @@
-//! Runs the parsers' fuzz targets on seeded mutations of their seeds. `WELLHEAD_MUTATIONS` sets the
+//! Runs the parsers' fuzz targets on seeded mutations of their seeds. `WELLHEAD_ROUNDS` sets the
 //! number for each target.
 
 #[path = "../fuzz/src/parsers/mod.rs"]
@@ -50,7 +50,7 @@ fn mutate(rng: &mut Rng, input: &mut Vec<u8>, other: &[u8]) {
 
 fn run(name: &str) {
     let target = parsers::TARGETS.iter().find(|target| target.name == name).unwrap();
-    let count = std::env::var("WELLHEAD_MUTATIONS").map_or(200, |n| n.parse().unwrap());
+    let count = wellhead_base::testing::rounds(200);
     let (seeds, mut rng, mut failures) = ((target.seeds)(), Rng::seeded(count as u64), 0);
     for (i, mut input) in seeds.iter().cycle().take(count).cloned().enumerate() {
         for _ in 0..if i < seeds.len() { 0 } else { 1 + rng.below(3) } {

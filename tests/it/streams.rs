@@ -380,8 +380,8 @@ fn the_program_that_is_killed() {
 /// interrupted.
 #[test]
 fn fifty_kills_leave_the_results_of_an_uninterrupted_run() {
-    let seed = std::env::var("STREAMS_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(7);
-    println!("STREAMS_SEED={seed}");
+    let seed = wellhead_base::testing::seed(7);
+    println!("WELLHEAD_SEED={seed}");
     let mut rng = wellhead_base::env::Rng::seeded(seed);
     let dir = tempfile::tempdir().expect("a directory");
     let state = tempfile::tempdir().expect("a directory");

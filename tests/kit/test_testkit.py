@@ -5,13 +5,28 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from testkit import Server, until
+from testkit import Server, first_seed, rounds, seeds, until
 
 
 def test_polling_returns_or_shows_the_last_observation():
     assert until(iter(range(9)).__next__, lambda n: n == 2) == 2
     with pytest.raises(AssertionError, match=r"the last observation is \[\]"):
         until(list, timeout_s=0)
+
+
+def test_the_environment_selects_seeds_and_rounds(monkeypatch):
+    monkeypatch.delenv("WELLHEAD_SEED", raising=False)
+    monkeypatch.delenv("WELLHEAD_ROUNDS", raising=False)
+    assert (seeds([3, 9]), first_seed(3), rounds(2)) == ([3, 9], 3, 2)
+
+    monkeypatch.setenv("WELLHEAD_ROUNDS", "50")
+    for text, selected in [("0", [0]), ("17", [17]), ("5..8", [5, 6, 7])]:
+        monkeypatch.setenv("WELLHEAD_SEED", text)
+        assert (list(seeds([3, 9])), first_seed(3), rounds(2)) == (selected, selected[0], 50)
+    for text in ["", "-1", "1:3", "3..3", "3..0", "..3", "1..2..3"]:
+        monkeypatch.setenv("WELLHEAD_SEED", text)
+        with pytest.raises(ValueError, match="FROM..TO"):
+            seeds([3, 9])
 
 
 def test_a_killed_server_returns_with_its_address_and_data(tmp_path):

@@ -1,4 +1,4 @@
-"""A server and polling for the Python tests of every folder: `from testkit import Server, until`.
+"""A server, polling and seeds for the Python tests of every folder: `from testkit import until`.
 
 New tests use these instead of their own. `WELLHEAD_BIN` names the command, and `make` sets it.
 """
@@ -8,7 +8,7 @@ import re
 import signal
 import subprocess
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TypeVar
 
@@ -28,6 +28,28 @@ def until(
         time.sleep(pause_s)
         pause_s = min(2 * pause_s, 0.2)
     return observed
+
+
+def seeds(default: Sequence[int]) -> Sequence[int]:
+    """The seeds that `WELLHEAD_SEED` selects, as `17` or `0..5000`, or else `default`."""
+    text = os.environ.get("WELLHEAD_SEED")
+    if text is None:
+        return default
+    found = re.fullmatch(r"(\d+)(?:\.\.(\d+))?", text)
+    selected = found and range(int(found[1]), int(found[2] or int(found[1]) + 1))
+    if not selected:
+        raise ValueError(f"WELLHEAD_SEED must be N, or FROM..TO with FROM < TO, not {text!r}")
+    return selected
+
+
+def first_seed(default: int) -> int:
+    """The first of the selected seeds, for a test that runs only one."""
+    return seeds([default])[0]
+
+
+def rounds(default: int) -> int:
+    """The number of repetitions in `WELLHEAD_ROUNDS`, or else `default`."""
+    return int(os.environ.get("WELLHEAD_ROUNDS", default))
 
 
 class Server:

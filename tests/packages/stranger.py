@@ -11,8 +11,8 @@ import pytest
 
 REPO = Path(__file__).resolve().parents[2]
 #: What `make package` and `make wheel` left.
-MADE = Path(os.environ.get("WELLHEAD_PACKAGES", REPO / "build" / "package"))
-WHEELS = Path(os.environ.get("WELLHEAD_WHEELS", REPO / "build" / "wheels"))
+MADE = REPO / "build" / "package"
+WHEELS = REPO / "build" / "wheels"
 
 #: The first program of a user of the Python package.
 HELLO = """

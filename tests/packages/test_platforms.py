@@ -14,7 +14,7 @@ import pytest
 from stranger import HELLO, REPO, one, python_package, run, skip
 from test_python import installed
 
-WHEELS = Path(os.environ.get("WELLHEAD_WHEELS_ALL", REPO / "build" / "wheels-all"))
+WHEELS = REPO / "build" / "wheels-all"
 MIRROR = os.environ.get("DEBIAN_MIRROR", "http://deb.debian.org/debian")
 #: CPython's sources, as a .tar.xz.
 CPYTHON = os.environ.get(

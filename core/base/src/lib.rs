@@ -21,6 +21,8 @@ pub mod meter;
 pub mod paths;
 pub mod properties;
 pub mod props;
+#[doc(hidden)]
+pub mod testing;
 
 pub use codes::Code;
 pub use error::{Error, ErrorLocation, Result};

@@ -270,7 +270,7 @@ mod tests {
     /// one for a folder. The directory went offline.
     #[test]
     fn a_folder_is_synced_when_every_descriptor_is_taken() {
-        const ALONE: &str = "WELLHEAD_TEST_ALONE";
+        const ALONE: &str = "WELLHEAD_TEST_CHILD";
         if std::env::var_os(ALONE).is_none() {
             // The limit is the whole process's.
             let name = "disk::tests::a_folder_is_synced_when_every_descriptor_is_taken";

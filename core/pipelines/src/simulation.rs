@@ -3,7 +3,7 @@
 //! Nodes crash, or lose the leader while their queries keep running. The leader changes, responses
 //! are late, and appends fail with or without effect. Each instance of a query is modelled
 //! as a transactional producer that writes 0, 1, 2 and so on.
-//! `WELLHEAD_SEEDS` sets the number of seeds.
+//! `WELLHEAD_SEED` selects other seeds.
 
 use crate::catalog::{
     CATALOG_BYTES_MAX, Catalog, DesiredState, Instances, Job, Object, ObjectId, Record, Relation,
@@ -397,8 +397,8 @@ fn simulate(seed: u64, bug: Option<Bug>) -> Verdict {
 
 #[test]
 fn faults_lose_no_statement_and_repeat_no_output() {
-    let seeds = std::env::var("WELLHEAD_SEEDS").map_or(20, |n| n.parse().unwrap());
-    (0..seeds).for_each(|seed| assert_eq!(simulate(seed, None), Ok(()), "seed {seed}"));
+    let seeds = wellhead_base::testing::seeds(0..20);
+    seeds.for_each(|seed| assert_eq!(simulate(seed, None), Ok(()), "seed {seed}"));
 }
 
 #[test]

@@ -4,7 +4,7 @@
 //! Any request can fail, take effect while reporting an error, take effect long after its error,
 //! or stall while other instances run. Instances crash or live on as zombies. The topic gains
 //! partitions, loses records to retention, and is truncated, restored and recreated.
-//! `WELLHEAD_SEEDS` sets the number of seeds.
+//! `WELLHEAD_SEED` selects other seeds.
 //!
 //! A store may acknowledge a write that it has lost. A webhook rejects some records until it is
 //! repaired, and instances replay their dead letters.
@@ -674,8 +674,7 @@ fn check(world: &World) -> Option<&'static str> {
 
 #[test]
 fn every_record_is_written_once_or_reported() {
-    let seeds = std::env::var("WELLHEAD_SEEDS").map_or(50, |n| n.parse().unwrap());
-    for seed in 0..seeds {
+    for seed in wellhead_base::testing::seeds(0..50) {
         let parquet = if seed % 3 == 0 { Kind::ParquetByDay } else { Kind::Parquet };
         for kind in [parquet, Kind::Database, Kind::Mirror, Kind::Webhook] {
             assert_eq!(simulate(kind, seed), None, "{kind:?}, seed {seed}");

@@ -98,7 +98,6 @@ fn invalid_calls() {
     }
 }
 
-/// `WELLHEAD_SEEDS` sets the number of mutants.
 #[test]
 fn mutated_expressions_and_patterns_do_not_panic() {
     let (chunk, lines) = vectors(FUNCTIONS);
@@ -107,9 +106,9 @@ fn mutated_expressions_and_patterns_do_not_panic() {
     let pieces: Vec<&str> = pieces.split(' ').chain([""]).collect();
     let same_word =
         |a: &u8, b: &u8| [a, b].iter().all(|c| c.is_ascii_alphanumeric() || **c == b'_');
-    let seeds = std::env::var("WELLHEAD_SEEDS").map_or(1500, |n| n.parse().unwrap());
+    let seeds = wellhead_base::testing::seeds(0..1500);
     let mut evaluated = 0;
-    for seed in 0..seeds {
+    for seed in seeds.clone() {
         let mut rng = Rng::seeded(seed);
         let mut below = |n: usize| rng.next_u64() as usize % n;
         let mut parts: Vec<_> =
@@ -122,7 +121,7 @@ fn mutated_expressions_and_patterns_do_not_panic() {
         let run = std::panic::AssertUnwindSafe(|| evaluate(&text, &chunk).is_ok());
         evaluated += u64::from(std::panic::catch_unwind(run).expect(&text));
     }
-    assert!(evaluated > seeds / 50, "{evaluated} mutants were valid");
+    assert!(evaluated > (seeds.end - seeds.start) / 50, "{evaluated} mutants were valid");
 }
 
 fn evaluate(text: &str, chunk: &Chunk) -> wellhead_base::Result<(Type, ArrayRef)> {

@@ -105,7 +105,7 @@ fn mutated_statements_do_not_panic() {
         draws += 1;
         (wellhead_base::fnv::hash(&[&draws.to_le_bytes()]) >> 16) as usize % n
     };
-    let rounds = std::env::var("WELLHEAD_SQL_MUTATIONS").map_or(1500, |n| n.parse().unwrap());
+    let rounds = wellhead_base::testing::rounds(1500);
     for text in texts.iter().cycle().take(rounds) {
         let mut mutant: Vec<&str> = text.split_whitespace().collect();
         let at = below(mutant.len());

@@ -15,7 +15,7 @@ fn is_readable(wake: &WakeFd) -> bool {
 /// Whether this is a process that runs only `test`. If not, runs the test in one, after `setup` in
 /// a shell. WELLHEAD_TEST_RUNNER names the emulator, if there is one.
 fn is_alone(test: &str, setup: &str) -> bool {
-    const ALONE: &str = "WELLHEAD_TEST_ALONE";
+    const ALONE: &str = "WELLHEAD_TEST_CHILD";
     if std::env::var_os(ALONE).is_some() {
         return true;
     }

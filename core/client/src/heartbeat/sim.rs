@@ -163,7 +163,7 @@ fn run(seed: u64, fault: Option<Fault>) -> Result<(), &'static str> {
 
 #[test]
 fn a_partition_has_one_owner_and_the_group_converges() {
-    for seed in 0..std::env::var("SEEDS").map_or(200, |n| n.parse().unwrap()) {
+    for seed in wellhead_base::testing::seeds(0..200) {
         assert_eq!(run(seed, None), Ok(()), "seed {seed}");
     }
 }

@@ -156,12 +156,11 @@ fn draw(rng: &mut Rng, depth: u32) -> String {
 
 #[test]
 fn random_cases_agree_in_both_engines() {
-    let first = std::env::var("WELLHEAD_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(1u64);
     let fields =
         ["i int", "n int", "x float"].map(|c| Field::new(&c[..1], Type::parse(&c[2..]).unwrap()));
     let schema = Schema::new(fields.to_vec(), 0).unwrap();
     let engine = engine();
-    for seed in first..first + 60 {
+    for seed in wellhead_base::testing::seeds(1..61) {
         let mut rng = Rng::seeded(seed);
         let mut value =
             |list: &[&str]| list[(rng.next_u64() % list.len() as u64) as usize].to_owned();

@@ -248,10 +248,7 @@ fn a_power_cut_at_every_step_loses_nothing_that_was_visible() {
 
 #[test]
 fn repeated_power_failures_lose_no_visible_record() {
-    // WELLHEAD_SEEDS=20000 for a long run.
-    let seeds: u64 =
-        std::env::var("WELLHEAD_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(60);
-    for seed in 1_000..1_000 + seeds {
+    for seed in wellhead_base::testing::seeds(1_000..1_060) {
         let changes = run(seed, 200, None);
         let mut rng = Rng::seeded(seed);
         for _ in 0..4 {

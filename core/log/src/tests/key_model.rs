@@ -329,24 +329,21 @@ impl World {
     }
 }
 
-/// `WELLHEAD_SEEDS=a..b` selects other seeds.
-fn run_seeds(default: &str) {
-    let seeds = std::env::var("WELLHEAD_SEEDS").unwrap_or(default.into());
-    let (from, to) = seeds.split_once("..").expect("a range");
-    for seed in from.parse().expect("a number")..to.parse().expect("a number") {
+fn run_seeds(default: std::ops::Range<u64>) {
+    for seed in wellhead_base::testing::seeds(default) {
         assert_eq!(World::run(seed), Ok(()), "seed {seed}");
     }
 }
 
 #[test]
 fn reads_and_conditions_agree_with_a_scan() {
-    run_seeds("0..30");
+    run_seeds(0..30);
 }
 
 #[test]
 fn reads_and_conditions_agree_with_a_scan_under_a_4_bit_hash() {
     HASH_MASK.set(0xf << 60);
-    run_seeds("30..45");
+    run_seeds(30..45);
     HASH_MASK.set(u64::MAX);
 }
 

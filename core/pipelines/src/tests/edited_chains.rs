@@ -1,5 +1,5 @@
 //! Seeded edits of a chain of queries, with restarts in their middle. The oracle is the same script
-//! as views in a one-off query. `WELLHEAD_SEEDS` sets the number of seeds.
+//! as views in a one-off query.
 
 use super::*;
 use wellhead_base::env::Rng;
@@ -100,5 +100,5 @@ fn simulate(seed: u64) {
 
 #[test]
 fn an_edited_chain_equals_a_fresh_run() {
-    (0..std::env::var("WELLHEAD_SEEDS").map_or(1, |n| n.parse().unwrap())).for_each(simulate);
+    wellhead_base::testing::seeds(0..1).for_each(simulate);
 }

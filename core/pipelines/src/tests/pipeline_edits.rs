@@ -1,5 +1,4 @@
-//! Edits of pipelines and totals whose input has expired. `WELLHEAD_SEEDS` sets the number of
-//! seeds.
+//! Edits of pipelines and totals whose input has expired.
 
 use super::pipelines::{BALANCES, BOOKS, CREDITS, DEBITS, TRANSFERS, bank};
 use super::*;
@@ -95,7 +94,7 @@ fn simulate(seed: u64) {
 
 #[test]
 fn an_edited_pipeline_equals_a_fresh_run_although_its_input_expires() {
-    (0..std::env::var("WELLHEAD_SEEDS").map_or(1, |n| n.parse().unwrap())).for_each(simulate);
+    wellhead_base::testing::seeds(0..1).for_each(simulate);
 }
 
 #[test]

@@ -1,5 +1,4 @@
-//! Batches that Kafka's own classes wrote, read and written again. `WELLHEAD_VECTORS=DIR` takes
-//! them from `DIR/batches.jsonl`.
+//! Batches that Kafka's own classes wrote, read and written again.
 
 use super::Owned;
 use crate::*;
@@ -17,9 +16,8 @@ fn nullable(v: &Value) -> Option<Vec<u8>> {
 }
 
 fn vectors() -> Vec<Value> {
-    let dir = std::env::var("WELLHEAD_VECTORS")
-        .unwrap_or_else(|_| concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/vectors").to_owned());
-    let path = std::path::Path::new(&dir).join("batches.jsonl");
+    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/vectors");
+    let path = std::path::Path::new(dir).join("batches.jsonl");
     let text = std::fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
     let all: Vec<Value> = text
         .lines()

@@ -220,7 +220,7 @@ fn mutated_queries_do_not_panic() {
         draws += 1;
         (wellhead_base::fnv::hash(&[&draws.to_le_bytes()]) >> 16) as usize % n
     };
-    let rounds = std::env::var("WELLHEAD_SQL_MUTATIONS").map_or(1000, |n| n.parse().unwrap());
+    let rounds = wellhead_base::testing::rounds(1000);
     for text in texts.iter().cycle().take(rounds) {
         let mut mutant: Vec<&str> = text.split_whitespace().collect();
         let at = below(mutant.len());

@@ -111,7 +111,7 @@ fn join_keys_are_equal_if_the_values_are() {
     }
 }
 
-/// `Row::evaluate` asserts that the engine agrees. `WELLHEAD_SEEDS` sets the number of calls.
+/// `Row::evaluate` asserts that the engine agrees.
 #[test]
 fn any_accepted_call_has_the_physical_form_of_its_type() {
     let row = Row::new();
@@ -123,9 +123,9 @@ fn any_accepted_call_has_the_physical_form_of_its_type() {
     let mut names: Vec<_> = expr::functions::all().map(|f| (f.name, f.args.0)).collect();
     names.extend(functions::DEFINITIONS.iter().map(|(names, arity, _)| (names[0], *arity.start())));
     names.extend(["+", "-", "*", "/", "<", "least", "cast"].map(|name| (name, 2)).repeat(30));
-    let seeds = std::env::var("WELLHEAD_SEEDS").map_or(5000, |n| n.parse().unwrap());
+    let seeds = wellhead_base::testing::seeds(0..5000);
     let mut evaluated = 0;
-    for seed in 0..seeds {
+    for seed in seeds.clone() {
         let mut rng = Rng::seeded(seed);
         let mut below = |n: usize| rng.next_u64() as usize % n;
         let (name, least) = names[below(names.len())];
@@ -135,5 +135,5 @@ fn any_accepted_call_has_the_physical_form_of_its_type() {
             if name == "cast" { cast(args[0].clone(), &args[1].ty) } else { call(name, args) };
         evaluated += u64::from(typed.and_then(|value| row.evaluate(value)).is_ok());
     }
-    assert!(evaluated > seeds / 10, "{evaluated} calls were valid");
+    assert!(evaluated > (seeds.end - seeds.start) / 10, "{evaluated} calls were valid");
 }

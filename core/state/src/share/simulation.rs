@@ -444,12 +444,9 @@ fn holder(member: &str) -> Holder {
     Holder { member: member.into(), scope: LockScope::Session }
 }
 
-/// `WELLHEAD_SEEDS=a..b` selects other seeds.
 #[test]
 fn share_invariants_hold_under_faults() {
-    let seeds = std::env::var("WELLHEAD_SEEDS").unwrap_or("0..60".into());
-    let (from, to) = seeds.split_once("..").expect("a range");
-    for seed in from.parse().expect("a number")..to.parse().expect("a number") {
+    for seed in wellhead_base::testing::seeds(0..60) {
         assert_eq!(World::run(seed), Ok(()), "seed {seed}");
     }
 }

@@ -4,8 +4,7 @@
 //! `check` verifies the guarantees after each step. After the last fault, the cluster must recover
 //! within 30 virtual seconds.
 //!
-//! `WELLHEAD_SEEDS=FROM..TO` selects seeds, and `WELLHEAD_BUG=NAME` one injected bug. A failing
-//! seed is rerun and prints its last events.
+//! A failing seed is rerun and prints its last events.
 
 mod check;
 mod network;
@@ -14,6 +13,7 @@ mod oracle;
 mod world;
 
 use crate::bugs::{self, Bug};
+use wellhead_base::testing::seeds;
 use world::World;
 
 /// Runs one seed; the error names the violation and its time.
@@ -26,12 +26,6 @@ fn run(seed: u64, traced: bool) -> Result<World, (String, Vec<String>)> {
             std::mem::take(&mut world.trace),
         )),
     }
-}
-
-pub(crate) fn seeds(otherwise: std::ops::Range<u64>) -> std::ops::Range<u64> {
-    let Ok(text) = std::env::var("WELLHEAD_SEEDS") else { return otherwise };
-    let (from, to) = text.split_once("..").expect("WELLHEAD_SEEDS is FROM..TO");
-    from.parse().expect("a number")..to.parse().expect("a number")
 }
 
 #[test]
@@ -73,10 +67,7 @@ fn a_seed_repeats() {
 #[test]
 fn every_planted_bug_is_found() {
     let mut missed = Vec::new();
-    let only = std::env::var("WELLHEAD_BUG").ok();
-    for (name, bug) in
-        bugs::ALL.iter().filter(|(name, _)| only.as_ref().is_none_or(|only| only == name))
-    {
+    for (name, bug) in bugs::ALL.iter() {
         // The rarest shows in about one seed of 200.
         let found = seeds(0..1_000).find_map(|seed| {
             bugs::switch_on(Some(*bug));

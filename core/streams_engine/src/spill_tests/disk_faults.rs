@@ -1,5 +1,4 @@
 //! A fault at any read or write of the spill file is an error, and never a panic.
-//! `WELLHEAD_SEEDS=n` runs n seeds per topology.
 
 use super::equivalence::budget;
 use crate::state::spill::{FAULT, FAULT_DELAY, Fault};
@@ -35,7 +34,7 @@ fn every_store_reports_a_full_or_damaged_file() {
     let all = NAMES.map(|name| (name, Topology::new(name, 40))).into_iter();
     let mut rng = Rng::seeded(0);
     for (name, topology) in all.chain([("indexed", indexed)]) {
-        for _ in 0..std::env::var("WELLHEAD_SEEDS").map_or(1, |n| n.parse().unwrap()) {
+        for _ in 0..wellhead_base::testing::rounds(1) {
             for fault in [Fault::BitFlip, Fault::DiskFull, Fault::LostWrites] {
                 FAULT.set(Some(fault));
                 FAULT_DELAY.set(rng.below(100) as usize);

@@ -1,4 +1,4 @@
-//! A budget changes no result. `WELLHEAD_SEEDS=n` runs n seeds per topology.
+//! A budget changes no result.
 
 use crate::driver::Record;
 use crate::engine::TaskId;
@@ -116,8 +116,8 @@ fn compare(name: &str, seed: u64) {
 
 #[test]
 fn outputs_queries_and_restores_equal_those_without_a_budget() {
-    let seeds = std::env::var("WELLHEAD_SEEDS").map_or(1, |n| n.parse().unwrap());
-    let runs = (0..seeds).flat_map(|seed| NAMES.map(|name| (name, seed)));
+    let seeds = wellhead_base::testing::seeds(0..1);
+    let runs = seeds.flat_map(|seed| NAMES.map(|name| (name, seed)));
     // In this run, a skipped row has a time beyond the next deadline.
     let runs = runs.chain([("hopping", 2)]);
     let failed: Vec<_> = runs

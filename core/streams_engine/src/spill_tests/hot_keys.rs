@@ -60,7 +60,7 @@ fn segments(logs: &Changelogs) -> usize {
 
 #[test]
 fn segments_of_versions_change_no_result_and_expire() {
-    for seed in 0..std::env::var("WELLHEAD_SEEDS").map_or(2, |n| n.parse().unwrap()) {
+    for seed in wellhead_base::testing::seeds(0..2) {
         let ((budget, _dir), mut rng) =
             (budget([100, 30_000][seed as usize % 2]), Rng::seeded(seed));
         let mut drivers = [None, Some(&budget)].map(|budget| driver(JOIN, budget));

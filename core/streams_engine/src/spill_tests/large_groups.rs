@@ -1,4 +1,4 @@
-//! Groups that are larger than the budget. `WELLHEAD_SEEDS=n` runs n seeds.
+//! Groups that are larger than the budget.
 
 use super::equivalence::{Changelogs, budget, commit, restore};
 use super::memory::{is_isolated, peak_during};
@@ -95,7 +95,7 @@ fn compare(kind: &str, select: &str, seed: u64) -> Query {
 }
 
 fn seeds() -> std::ops::Range<u64> {
-    0..std::env::var("WELLHEAD_SEEDS").map_or(1, |n| n.parse().unwrap())
+    wellhead_base::testing::seeds(0..1)
 }
 
 #[test]

@@ -1,6 +1,4 @@
 //! Peak allocation with state at ten times the budget.
-//!
-//! `WELLHEAD_TOPOLOGIES=a,b` and `WELLHEAD_VALUE_BYTES=n` measure other stores and sizes.
 
 use crate::Keys;
 use crate::engine::{Engine, InputBatch};
@@ -22,12 +20,12 @@ const WINDOW_MS: i64 = 1_000_000;
 /// The allocator counts all threads, so a test needs a process of its own. Unless this is that
 /// process, it runs the current test there and returns false.
 pub fn is_isolated() -> bool {
-    if std::env::var_os("WELLHEAD_ISOLATED_TEST").is_some() {
+    if std::env::var_os("WELLHEAD_TEST_CHILD").is_some() {
         return true;
     }
     let child = Command::new(std::env::current_exe().unwrap())
         .args(["--exact", std::thread::current().name().unwrap(), "--nocapture"])
-        .env("WELLHEAD_ISOLATED_TEST", "1")
+        .env("WELLHEAD_TEST_CHILD", "1")
         .output()
         .unwrap();
     eprint!("{}", String::from_utf8_lossy(&child.stderr));
@@ -65,10 +63,8 @@ fn memory_stays_within_the_budget() {
     if !is_isolated() {
         return;
     }
-    let value_bytes = std::env::var("WELLHEAD_VALUE_BYTES").map_or(3800, |n| n.parse().unwrap());
-    let names = std::env::var("WELLHEAD_TOPOLOGIES").unwrap_or("tumbling,process,rank".into());
-    let over: Vec<_> =
-        names.split(',').filter(|name| peak_bytes(name, value_bytes) > ENGINE_BYTES).collect();
+    let names = ["tumbling", "process", "rank"].into_iter();
+    let over: Vec<_> = names.filter(|name| peak_bytes(name, 3800) > ENGINE_BYTES).collect();
     assert!(over.is_empty(), "{over:?}");
 }
 

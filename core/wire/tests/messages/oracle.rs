@@ -14,8 +14,7 @@ use wellhead_base::env::Rng;
 use wellhead_wire::{Message, Reader, Writer};
 
 pub fn seed() -> u64 {
-    let seed =
-        std::env::var("WELLHEAD_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or(20_260_101);
+    let seed = wellhead_base::testing::seed(20_260_101);
     println!("WELLHEAD_SEED={seed}");
     seed
 }

@@ -1,26 +1,18 @@
 //! Every vector both ways: Kafka's bytes are read into what Kafka's JSON says, and written back
-//! into the same bytes. `WELLHEAD_VECTORS` names another folder of the same form; it holds
-//! `wire/<folder>/*.jsonl` or the folders themselves.
+//! into the same bytes.
 
 use crate::convert::{FromJson, Run};
 use crate::json::{NAMES, with_message};
 use bytes::Bytes;
 use serde_json::Value;
 use std::collections::BTreeSet;
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::{env, fs};
 use wellhead_wire::{Message, Reader, Writer};
 
 /// The folder that holds `protocol/` and the record folders.
 pub fn folder() -> PathBuf {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    // A relative folder is meant from where the tests were started, which for cargo is not where a
-    // test runs.
-    let dir =
-        env::var_os("WELLHEAD_VECTORS").map_or_else(|| root.join("tests/vectors"), PathBuf::from);
-    let dir = if dir.is_dir() { dir } else { root.join(dir) };
-    let wire = dir.join("wire");
-    if wire.is_dir() { wire } else { dir }
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/vectors/wire")
 }
 
 pub struct Vector {
@@ -100,10 +92,7 @@ fn every_vector_both_ways() {
     }
     assert!(count >= 1, "no vectors in {}", folder().display());
     println!("{count} vectors of {} messages", all.len());
-    // Our own copy has every message.
-    if env::var_os("WELLHEAD_VECTORS").is_none() {
-        let have: BTreeSet<_> = all.iter().map(|(n, _)| n.as_str()).collect();
-        let missing: Vec<_> = NAMES.iter().filter(|n| !have.contains(**n)).collect();
-        assert!(missing.is_empty(), "no vectors of {missing:?}");
-    }
+    let have: BTreeSet<_> = all.iter().map(|(n, _)| n.as_str()).collect();
+    let missing: Vec<_> = NAMES.iter().filter(|n| !have.contains(**n)).collect();
+    assert!(missing.is_empty(), "no vectors of {missing:?}");
 }

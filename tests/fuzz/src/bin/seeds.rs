@@ -1,4 +1,4 @@
-//! Writes each target's seed corpus to the folder in WELLHEAD_SEEDS: captured frames, Kafka's
+//! Writes each target's seed corpus to the folder in FUZZ_CORPORA: captured frames, Kafka's
 //! encodings of messages and batches, and log files built from them. It is a fuzz target only
 //! because this workspace's coverage instrumentation needs libFuzzer to link.
 #![no_main]
@@ -45,7 +45,7 @@ libfuzzer_sys::fuzz_target!(init: { seeds() }, |_data: &[u8]| {});
 
 fn seeds() {
     let mut c = Corpus {
-        to: env::var_os("WELLHEAD_SEEDS").expect("the folder of the corpora").into(),
+        to: env::var_os("FUZZ_CORPORA").expect("the folder of the corpora").into(),
         count: 0,
     };
     for target in wellhead_fuzz::parsers::TARGETS {

@@ -24,11 +24,6 @@ const CALM: usize = 6_000;
 /// A planted fault must be found within so many seeds.
 const FAULT_SEEDS: u64 = 2_000;
 
-/// How many seeds run; the environment's SEEDS asks for more.
-fn seeds() -> u64 {
-    std::env::var("SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(500)
-}
-
 /// splitmix64.
 pub(super) struct Dice(u64);
 
@@ -107,7 +102,7 @@ fn partitions() -> Vec<TopicPartition> {
 fn every_program_gets_what_is_its_own() {
     // Each kind of failure once, with the seed that showed it first.
     let mut found: BTreeMap<String, u64> = BTreeMap::new();
-    for seed in 0..seeds() {
+    for seed in wellhead_base::testing::seeds(0..500) {
         if let Err(e) = run(seed, None) {
             let kind = e.lines().next().unwrap_or_default().split(": ").skip(1).collect::<String>();
             found.entry(kind.replace(|c: char| c.is_ascii_digit(), "")).or_insert(seed);

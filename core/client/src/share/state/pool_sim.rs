@@ -232,7 +232,7 @@ fn run(seed: u64, scenario: Scenario) {
 
 #[test]
 fn pools_keep_their_invariants_and_the_queue_drains() {
-    for seed in 0..std::env::var("SEEDS").map_or(10, |n| n.parse().unwrap()) {
+    for seed in wellhead_base::testing::seeds(0..10) {
         for scenario in [Scenario::Planned, Scenario::Crashes, Scenario::Kafka] {
             println!("seed {seed}, {scenario:?}");
             run(seed, scenario);

@@ -280,7 +280,7 @@ fn run(seed: u64, log: &Bytes) {
 fn only_processed_records_are_accepted_and_the_queue_drains() {
     let offsets: Vec<i64> = (0..OFFSETS).filter(|o| !is_gap(*o)).collect();
     let log: Bytes = offsets.chunks(9).flat_map(batch).collect();
-    for seed in 0..std::env::var("SEEDS").map_or(100, |n| n.parse().unwrap()) {
+    for seed in wellhead_base::testing::seeds(0..100) {
         println!("seed {seed}");
         run(seed, &log);
     }

@@ -341,8 +341,7 @@ fn a_corrupt_archive_is_reported_and_blocks_nothing() {
 /// Between any two steps of a rotation, the follower may poll, stop, or fail to commit.
 #[test]
 fn random_rotations_deliver_each_line_once() {
-    let seeds = std::env::var("WELLHEAD_SEEDS").map_or(36, |n| n.parse().unwrap());
-    for seed in 0..seeds {
+    for seed in wellhead_base::testing::seeds(0..36) {
         let mut logs = Logs::new(["app.log", "app*", "*.log"][seed as usize % 3]);
         let (mut rng, mut choices) = (Rng::seeded(seed), Rng::seeded(!seed));
         let (mut written, mut read) = (Vec::new(), String::new());

@@ -125,8 +125,8 @@ impl Simulation {
 
 #[test]
 fn random_schemes_deliver_each_line_once() {
-    let seeds = std::env::var("WELLHEAD_SEEDS").map_or(56, |n| n.parse().unwrap());
-    let failures: Vec<String> = (0..seeds).filter_map(|seed| simulate(seed).err()).collect();
+    let seeds = wellhead_base::testing::seeds(0..56);
+    let failures: Vec<String> = seeds.filter_map(|seed| simulate(seed).err()).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 

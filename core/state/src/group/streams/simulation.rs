@@ -1,7 +1,7 @@
 //! A seeded simulation of one application: threads join, leave, crash and stall; responses are
 //! lost; the coordinator fails over; topics and configs change.
 //!
-//! `WELLHEAD_SEEDS` sets the number of seeds.
+//! `WELLHEAD_SEED` selects other seeds.
 
 use super::fixture::{Coordinator, GROUP, Thread};
 use super::{Role, Streams};
@@ -114,8 +114,8 @@ fn check_settled(c: &Coordinator, threads: &[Thread], partitions: usize) -> Chec
 
 #[test]
 fn tasks_have_one_owner_and_the_group_settles() {
-    let seeds = std::env::var("WELLHEAD_SEEDS").map_or(60, |n| n.parse().unwrap());
-    (0..seeds).for_each(|seed| assert_eq!(run(seed), Ok(()), "seed {seed}"));
+    let seeds = wellhead_base::testing::seeds(0..60);
+    seeds.for_each(|seed| assert_eq!(run(seed), Ok(()), "seed {seed}"));
 }
 
 #[test]

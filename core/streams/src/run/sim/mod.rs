@@ -2,8 +2,7 @@
 //! keep writing after eviction from their group. The final tables must match the input. With
 //! exactly-once processing, transactions also fail, and the output must have no duplicates.
 //!
-//! `WELLHEAD_SEEDS=n` runs n seeds per scenario, and `WELLHEAD_SEED=x` runs one.
-//! `WELLHEAD_STATE_MAX_BYTES=n` gives every scenario a memory budget.
+//! `WELLHEAD_SEED` selects other seeds for each scenario.
 
 mod aging;
 mod chains;
@@ -136,7 +135,6 @@ impl SimApplication {
     ) -> Rc<SimApplication> {
         INPUTS.iter().for_each(|topic| world.add_topic(topic, PARTITIONS));
         let budget = kind.state_max_bytes.map(|bytes| bytes.to_string());
-        let budget = std::env::var("WELLHEAD_STATE_MAX_BYTES").ok().or(budget);
         let spill_dir = budget.is_some().then(|| tempfile::tempdir().expect("a directory"));
         let state_dir = state_dir.or(spill_dir.as_ref().map(|dir| dir.path().to_owned()));
         let mut config = Config {
@@ -149,8 +147,7 @@ impl SimApplication {
         };
         config.client.push(("commit.pacing".into(), "true".into()));
         config.client.extend(budget.map(|bytes| ("state.max.bytes".into(), bytes)));
-        let threads = std::env::var("WELLHEAD_THREADS").unwrap_or(kind.threads.to_string());
-        config.client.push(("num.stream.threads".into(), threads));
+        config.client.push(("num.stream.threads".into(), kind.threads.to_string()));
 
         let (processes, started, want) = Default::default();
         let (plan, config) = (plan.into(), config.into());
@@ -545,12 +542,7 @@ fn seeds(kind: Scenario) -> usize {
 }
 
 fn each_seed(default: u64, mut run: impl FnMut(u64)) {
-    let number = |name: &str| std::env::var(name).ok().and_then(|s| s.parse::<u64>().ok());
-    let seeds = match number("WELLHEAD_SEED") {
-        Some(one) => one..one + 1,
-        None => 0..number("WELLHEAD_SEEDS").unwrap_or(default),
-    };
-    for seed in seeds {
+    for seed in wellhead_base::testing::seeds(0..default) {
         if let Err(e) = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| run(seed))) {
             eprintln!("WELLHEAD_SEED={seed}");
             std::panic::resume_unwind(e);
@@ -569,10 +561,8 @@ fn a_count_is_exact_whatever_becomes_of_its_processes() {
 #[test]
 fn an_idle_member_serves_the_committed_state() {
     let asked = seeds(Scenario { rows: Rows::Stay, processes: 6, ..SCENARIO });
-    assert!(
-        asked > 0 || std::env::var("WELLHEAD_SEED").is_ok(),
-        "more processes than partitions leave some without"
-    );
+    let is_one_seed = wellhead_base::testing::seeds(0..20).count() == 1;
+    assert!(asked > 0 || is_one_seed, "more processes than partitions leave some without");
 }
 
 #[test]
@@ -616,8 +606,5 @@ fn the_number_of_threads_does_not_change_a_run() {
         let kind = Scenario { rows, guarantee, processes: 2, ..SCENARIO };
         assert_eq!(run(seed, kind), run(seed, Scenario { threads: 3, ..kind }));
     });
-    assert!(
-        wellhead_streams_engine::engine::SPAWNED.get() > 0
-            || std::env::var("WELLHEAD_STATE_MAX_BYTES").is_ok()
-    );
+    assert!(wellhead_streams_engine::engine::SPAWNED.get() > 0);
 }

@@ -22,9 +22,9 @@ use crate::bugs;
 use crate::group::assignor::{Assignment, Partition};
 use crate::group::{GroupConfig, GroupType};
 use crate::image::Record;
-use crate::simulation::seeds;
 use client::{Client, Kind};
 use std::collections::BTreeMap;
+use wellhead_base::testing::seeds;
 
 const TICK_MS: i64 = 25;
 const SESSION_MS: i32 = 4_000;
