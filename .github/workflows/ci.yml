@@ -47,7 +47,7 @@ jobs:
       - uses: ./.github/actions/setup
       - run: make test-all
 
-  test-integration:
+  integration:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     steps:
@@ -55,8 +55,8 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           integration: "true"
-      - run: .github/as-root make test-integration WELLHEAD_NO_SKIP=1
-      - run: .github/as-root make sim sim-regressions SEEDS=500
+      - run: .github/as-root make test-suite ONLY=integration WELLHEAD_NO_SKIP=1
+      - run: .github/as-root make sim SEEDS=500
 
   platforms:
     name: ${{ matrix.target }} on ${{ matrix.runner }}

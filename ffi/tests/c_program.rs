@@ -3,8 +3,9 @@
 //! streams (streams.c), transactions (transactions.c), share and KIP-848 groups (groups.c), the
 //! event store (event_store.c) and convenience functions (plain.c).
 //!
-//! They use AddressSanitizer if the C compiler has it. `make asan` also instruments the library and
-//! passes it in WELLHEAD_ASAN_LIB. Without a C compiler, the tests are reported as skipped.
+//! They use AddressSanitizer if the C compiler has it. `make soak-border` also instruments the
+//! library and passes it in WELLHEAD_ASAN_LIB. Without a C compiler, the tests are reported as
+//! skipped.
 
 #[path = "../../tests/kit/artifact.rs"]
 mod artifact;
@@ -16,7 +17,7 @@ use std::process::{Command, Output, Stdio};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-/// What `rustc --print native-static-libs` names on Linux, for the static library of `make asan`.
+/// What `rustc --print native-static-libs` names on Linux, for the instrumented library.
 const SYSTEM_LIBRARIES: &[&str] = &["-lgcc_s", "-lutil", "-lrt", "-lpthread", "-lm", "-ldl", "-lc"];
 /// More than ten times the longest expected run.
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -25,7 +26,7 @@ fn here() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// The library built with AddressSanitizer, when `make asan` made one.
+/// The library built with AddressSanitizer, when `make soak-border` made one.
 fn sanitized_library() -> Option<PathBuf> {
     std::env::var_os("WELLHEAD_ASAN_LIB").map(PathBuf::from)
 }
@@ -93,7 +94,7 @@ impl Program {
         } else {
             assert!(
                 sanitized_library().is_none(),
-                "make asan needs a C compiler with AddressSanitizer"
+                "make soak-border needs a C compiler with AddressSanitizer"
             );
             skip("the C compiler has no AddressSanitizer: run without it");
         }

@@ -1,7 +1,7 @@
 //! Three processes in separate network namespaces, under a produce and consume workload. One is
-//! partitioned, paused or out of disk space. `make test-cluster` runs this as root. A fault can
-//! leave client state that only the next one exposes, so `WELLHEAD_SEED=n` selects another
-//! order.
+//! partitioned, paused or out of disk space. `make test-suite ONLY=faults` runs this as root. A
+//! fault can leave client state that only the next one exposes, so `WELLHEAD_SEED=n` selects
+//! another order.
 
 use std::time::Instant;
 use wellhead_base::env::Rng;

@@ -112,7 +112,7 @@ def upgrade(old: Path, new: Path, folder: Path) -> list[str]:
 
 
 def released(version: str) -> Path:
-    """The command of a release, as built by `make released`. Skips the test if it is missing."""
+    """The command of a release, as built by `build-release`. Skips the test if it is missing."""
     binary = CHECKOUT / "build" / "released" / version / "wellhead"
     if not binary.exists():
         reason = f"the rolling upgrade: release {version} is not built"

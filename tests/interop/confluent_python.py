@@ -1,6 +1,7 @@
 """The tests of confluent-kafka-python with the import exchanged, and nothing else.
 
-    make test-confluent-python FROM=path/to/confluent-kafka-python
+    WELLHEAD_BIN=build/test-venv/bin/wellhead build/test-venv/bin/python \\
+        tests/interop/confluent_python.py path/to/confluent-kafka-python
 
 With names of suites behind it (`schema_registry`), the script runs only these.
 
@@ -23,7 +24,7 @@ from typing import Dict, List, Optional
 REPO = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(REPO / "tests" / "interop"))
 
-# What the tests need beside those of `make venv-test`.
+# What the tests need beside those of `make test-setup`.
 PACKAGES = ["pytest-asyncio==1.5.0", "pytest-timeout==2.4.0"]
 # What those of the registry need, with all that these need themselves.
 FORMATS = """fastavro==1.16.0 avro==1.12.2 protobuf==7.37.1 googleapis-common-protos==1.76.1

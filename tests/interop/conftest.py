@@ -12,7 +12,12 @@ import pytest
 
 REPO = Path(__file__).resolve().parents[2]
 WELLHEAD = os.environ.get("WELLHEAD_BIN") or str(Path(os.environ["CARGO_TARGET_DIR"]) / "release" / "wellhead")
-QUICK = {"reconnect.backoff.ms": 5, "reconnect.backoff.max.ms": 50, "retry.backoff.ms": 5, "log_level": 0}
+QUICK = {
+    "reconnect.backoff.ms": 5,
+    "reconnect.backoff.max.ms": 50,
+    "retry.backoff.ms": 5,
+    "log_level": 0,
+}
 
 
 def skip(what: str) -> None:
@@ -34,7 +39,8 @@ def drain(server, topic, partitions=1):
     """Everything in the topic: (partition, offset, key, value)."""
     import confluent_kafka as ck
 
-    consumer = ck.Consumer({"bootstrap.servers": server.address, "group.id": "drain", "auto.offset.reset": "earliest", "enable.partition.eof": True, **QUICK})
+    reading = {"group.id": "drain", "auto.offset.reset": "earliest", "enable.partition.eof": True}
+    consumer = ck.Consumer({"bootstrap.servers": server.address, **reading, **QUICK})
     consumer.assign([ck.TopicPartition(topic, p, ck.OFFSET_BEGINNING) for p in range(partitions)])
     out, ended, deadline = [], set(), time.monotonic() + 60
     while len(ended) < partitions:
@@ -165,7 +171,7 @@ def kafka(kafka_node, jvm):
 
 
 def pytest_configure(config):
-    config.addinivalue_line("markers", "slow: `make test-integration` leaves it out")
+    config.addinivalue_line("markers", "slow: the suite `integration` leaves it out")
 
 
 #: These compile another project, or start several JVMs.

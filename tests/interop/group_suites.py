@@ -2,7 +2,7 @@
 
 They take too long for CI, so pytest collects this file only by name:
 
-    LIBRDKAFKA=path/to/its/checkout make test-interop ONLY=group_suites.py
+    LIBRDKAFKA=path/to/its/checkout make test-suite ONLY=tests/interop/group_suites.py
 """
 
 import os

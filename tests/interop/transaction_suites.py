@@ -3,7 +3,7 @@
 Each suite runs against one node, and against three while leaders and coordinators move. They
 take too long for CI, so pytest collects this file only by name:
 
-    make test-interop ONLY=transaction_suites.py::test_franz_go
+    make test-suite ONLY=tests/interop/transaction_suites.py::test_franz_go
 
 The sources come from package registries into build/suites, and are not kept in the repository.
 Each suite is given its cluster's address, and the default addresses in its copy are removed.

@@ -1,4 +1,4 @@
-"""Which tests run. Those that compile Wellhead take minutes each: `make package-all` has them."""
+"""Which tests run. Those that compile take minutes each: `make test-packages ALL=1` has them."""
 
 import pytest
 

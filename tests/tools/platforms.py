@@ -163,6 +163,12 @@ def macos_go() -> None:
         run("go", "vet", "./...", env={**env, "GOOS": "darwin"}, cwd=REPO / folder)
 
 
+def macos() -> None:
+    macos_check()
+    macos_link()
+    macos_go()
+
+
 def arm64() -> None:
     """Emulation runs the NEON code, but with this machine's memory ordering."""
     compiler, qemu = "aarch64-linux-gnu-gcc", "qemu-aarch64-static"
@@ -191,9 +197,7 @@ def windows() -> None:
 
 
 CHECKS: dict[str, Callable[[], None]] = {
-    "macos-check": macos_check,
-    "macos-link": macos_link,
-    "macos-go": macos_go,
+    "macos": macos,
     "arm64": arm64,
     "windows": windows,
 }

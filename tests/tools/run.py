@@ -1,7 +1,9 @@
 """Runs test suites in one pool of processes and reports their times. `make` calls it.
 
-    run.py SUITE...    runs the suites of `SUITES`, and adds each test's time to build/test-times
-    run.py --slowest   lists the 20 slowest tests of build/test-times
+    run.py NAME...
+
+A name is a suite of `SUITES`, or a path for pytest such as tests/interop/test_java.py::test_name.
+Each test's time is added to build/test-times.
 
 Most tests wait for a server, so the pool has more slots than the machine has cores. WELLHEAD_JOBS
 sets their number.
@@ -43,7 +45,7 @@ FAULT_TARGETS = ("operations", "faults", "processes", "wellhead-quorum-sim")
 SLOW_TARGETS = (*FAULT_TARGETS, "hostile")
 #: The unit tests that belong to `faults` too, by target: the seeded simulations of streams.
 STREAMS_SIMULATIONS = {"wellhead_streams": "run::sim::", "wellhead_streams_engine": "spill_tests::"}
-#: The Python files of the first tier. They import only the packages of `test-packages-first`.
+#: The Python files of the first tier. They import only the packages of `SETUP_PINS`.
 FIRST_PYTHON = [
     f"tests/test_{name}.py"
     for name in """admin aio aio_consumer aio_producer arrow batch callbacks clients committed conf
@@ -196,22 +198,24 @@ def second_tier() -> list[Job]:
     ]
 
 
+def upgrades() -> list[Job]:
+    return [
+        *pytest("compat of clusters", 1, "tests/compat", "-m", "cluster"),
+        *pytest("rolling upgrade", 1, "tests/compat", "-m", "upgrade"),
+    ]
+
+
 COMPILING = time_limit(3 * TEST_SECONDS_MAX)
 SUITES: dict[str, Callable[[], list[Job]]] = {
     "first-tier": first_tier,
     "second-tier": second_tier,
+    "integration": lambda: [*pytest("interop", 3, "tests/interop", "-m", "not slow"), *faults()],
     "rust": rust,
     "python": lambda: python("tests"),
     "go": lambda: [go("./..."), go_vet_and_examples()],
     "compat": lambda: compat("tests/compat"),
-    "compat-cluster": lambda: pytest("compat of clusters", 1, "tests/compat", "-m", "cluster"),
-    "upgrade": lambda: pytest("rolling upgrade", 1, "tests/compat", "-m", "upgrade"),
-    "packages": lambda: pytest("packages", 1, "tests/packages", *COMPILING),
-    "interop": lambda: pytest(
-        "interop", 3, "tests/interop/" + os.environ.get("ONLY", ""), *COMPILING
-    ),
-    "interop-main": lambda: pytest("interop", 3, "tests/interop", "-m", "not slow"),
-    "connect": lambda: pytest("Kafka Connect", 1, "tests/interop/kafka_connect.py", *COMPILING),
+    "upgrades": upgrades,
+    "interop": lambda: pytest("interop", 3, "tests/interop", *COMPILING),
     "faults": faults,
     "hostile": lambda: [dict(rust_binaries())["hostile"]],
 }
@@ -291,21 +295,20 @@ def report(outcome: Outcome) -> None:
             file.write(f"{test['seconds']}\t{outcome.job.name}: {test['name']}\n")
 
 
-def slowest() -> None:
-    rows = (line.split("\t", 1) for line in TIMES.read_text().splitlines())
-    print("The 20 slowest tests:")
-    for seconds, name in sorted(((float(s), name) for s, name in rows), reverse=True)[:20]:
-        print(f"{seconds:7.1f} s  {name}")
+def select(name: str) -> list[Job]:
+    if name in SUITES:
+        return SUITES[name]()
+    if not (REPO / name.partition("::")[0]).exists():
+        sys.exit(f"{name} is neither a path in the checkout nor a suite: {' '.join(SUITES)}")
+    folder = REPO / "python" if name.startswith("python/") else REPO
+    return pytest(name, 1, name.removeprefix("python/"), *COMPILING, folder=folder)
 
 
 def main(names: list[str]) -> int:
-    if names == ["--slowest"]:
-        slowest()
-        return 0
-    if not names or not set(names) <= set(SUITES):
+    if not names:
         sys.exit(f"{__doc__}\nSuites: {' '.join(SUITES)}")
     # Jobs start in this order, so the longest suites are named first.
-    jobs = [job for name in names for job in SUITES[name]()]
+    jobs = [job for name in names for job in select(name)]
     failed = [outcome.job.name for outcome in run_all(jobs) if not outcome.passed]
     if failed:
         print(f"Failed: {', '.join(failed)}")
