@@ -21,9 +21,10 @@ TOTALS = """
 LOOKUP = "SELECT total FROM totals WHERE city = ?"
 
 
-@pytest.fixture(params=["datafusion", "streams"])
+@pytest.fixture(params=[pytest.param("datafusion", marks=pytest.mark.second_tier), "streams"])
 def engine(request):
-    assert _use_datafusion(request.param == "datafusion")
+    is_used = request.param == "datafusion"
+    assert _use_datafusion(is_used) or not is_used, "the module was built without DataFusion"
     yield
     _use_datafusion(True)
 
@@ -183,6 +184,7 @@ def test_executemany_writes_all_rows_or_none(db):
     assert db.execute("SELECT count(*), sum(amount) FROM sales").fetchone() == (2000, 1999 * 1000)
 
 
+@pytest.mark.second_tier
 def test_a_cursor_returns_each_row_once(db):
     query = "SELECT * FROM generate_series(1, 6) AS t (n) ORDER BY n"
     with db.cursor() as cursor:
@@ -320,6 +322,7 @@ def test_the_shell_runs_the_same_statements(db, tmp_path):
     assert "RESUME totals" in done.stderr
 
 
+@pytest.mark.second_tier
 def test_pandas_gets_the_values_of_json(db):
     db.load([{"cart": {"total": 31}}, {"cart": {"total": 4}}, {"cart": {}}], "carts")
     frame = db.execute("SELECT cart->'total' AS total, cart FROM carts ORDER BY 1").df()
@@ -327,6 +330,7 @@ def test_pandas_gets_the_values_of_json(db):
     assert frame["cart"][0] == {"total": 4}
 
 
+@pytest.mark.second_tier
 def test_cells_run_on_a_connection(db, monkeypatch):
     # IPython sets the prompt, which would make later tests look like an interactive session.
     monkeypatch.setattr(sys, "ps1", "", raising=False)

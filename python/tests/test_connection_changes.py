@@ -146,6 +146,7 @@ def test_many_upserts_apply_the_rows_of_a_key_in_order(db, added):
     assert sorted(db.execute("SELECT * FROM t")) == [(1, "-aca"), (2, "bbe"), (3, "d")]
 
 
+@pytest.mark.second_tier
 def test_a_uuid_is_the_same_in_any_spelling(db):
     upper = "A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11"
     lower, bare = upper.lower(), upper.replace("-", "")

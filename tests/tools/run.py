@@ -45,13 +45,16 @@ FAULT_TARGETS = ("operations", "faults", "processes", "wellhead-quorum-sim")
 SLOW_TARGETS = (*FAULT_TARGETS, "hostile")
 #: The unit tests that belong to `faults` too, by target: the seeded simulations of streams.
 STREAMS_SIMULATIONS = {"wellhead_streams": "run::sim::", "wellhead_streams_engine": "spill_tests::"}
-#: The Python files of the first tier. They import only the packages of `SETUP_PINS`.
+#: The Python files that run only in the first tier, which has only the packages of `SETUP_PINS`.
 FIRST_PYTHON = [
     f"tests/test_{name}.py"
-    for name in """admin aio aio_consumer aio_producer arrow batch callbacks clients committed conf
-        connection_temporary group readme share streams_aggregates streams_app
-        streams_exactly_once streams_functions streams_keys streams_process streams_sql""".split()
+    for name in """admin aio aio_producer arrow batch callbacks clients committed conf group readme
+        share streams_aggregates streams_functions streams_keys streams_process
+        streams_sql""".split()
 ]
+#: These run in both tiers, because only the second has DataFusion. The first one leaves out their
+#: tests with the mark `second_tier`.
+CONNECTION_PYTHON = [f"tests/test_connection{part}.py" for part in ("", "_changes", "_temporary")]
 FIRST_GO = ("kafka", "streams")
 FIRST_COMPAT = "tests/compat/test_data.py"
 #: Simulations run on a virtual clock, so they leave the cores to tests that have real timeouts.
@@ -175,7 +178,7 @@ def simulations() -> list[Job]:
 
 def first_tier() -> list[Job]:
     return [
-        *python(*FIRST_PYTHON),
+        *python(*CONNECTION_PYTHON, *FIRST_PYTHON, "-m", "not second_tier"),
         go(" ".join(f"./{name}" for name in FIRST_GO)),
         *compat(FIRST_COMPAT),
         *(job for target, job in rust_binaries(first_tier=True) if target not in SLOW_TARGETS),
