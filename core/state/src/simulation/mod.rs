@@ -67,7 +67,7 @@ fn a_seed_repeats() {
 #[test]
 fn every_planted_bug_is_found() {
     let mut missed = Vec::new();
-    for (name, bug) in bugs::ALL.iter() {
+    for (name, bug) in bugs::ALL {
         // The rarest shows in about one seed of 200.
         let found = seeds(0..1_000).find_map(|seed| {
             bugs::switch_on(Some(*bug));
