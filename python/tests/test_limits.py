@@ -44,6 +44,8 @@ def test_the_memory_limit_applies(broker: Any, monkeypatch: pytest.MonkeyPatch) 
     with wellhead.connect(broker.bootstrap_servers, memory_limit=20_000_000) as db:
         with pytest.raises(wellhead.dbapi.DatabaseError, match="memory limit of 20 MB"):
             db.execute("SELECT range(0, 20000000)")
+        endless = "SELECT n FROM generate_series(1, 1000000000000) n LIMIT 2"
+        assert db.execute(endless).fetchall() == [(1,), (2,)]
 
 
 def test_a_sort_of_wide_rows_spills(broker: Any, tmp_path: Path) -> None:

@@ -101,7 +101,7 @@ def test_vectors(dbs: Connections, engine: str) -> None:
 
 def test_vectors_that_need_datafusion(dbs: Connections) -> None:
     lines = DATAFUSION_ONLY
-    refusals = [line.split(" => ")[0] + ' => "DataFusion|no function range"' for line in lines]
+    refusals = [line.split(" => ")[0] + ' => "DataFusion"' for line in lines]
     found = differences(dbs["datafusion"], lines) + differences(dbs["streams"], refusals)
     assert not found, "\n".join(found)
 

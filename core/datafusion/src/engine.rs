@@ -11,28 +11,24 @@ use crate::files::{FileTable, parquet_table};
 use crate::functions;
 use crate::table::TopicTable;
 use datafusion::arrow::array::ArrayRef;
-use datafusion::arrow::datatypes::{DataType, SchemaRef};
 use datafusion::catalog::TableProvider;
-use datafusion::datasource::empty::EmptyTable;
-use datafusion::execution::FunctionRegistry;
 use datafusion::execution::memory_pool::FairSpillPool;
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::physical_plan::{ExecutionPlan, displayable, execute_stream};
 use datafusion::prelude::{SessionConfig, SessionContext};
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_query::cache::ScanCache;
-use wellhead_query::executor::{ARGUMENTS, Executor, FunctionKind, SETTINGS, plain_error};
 use wellhead_query::export::ResultSink;
 use wellhead_query::input::InputSource;
-use wellhead_query::limits::MemoryLimit;
 use wellhead_query::output::SqlType;
 use wellhead_query::scan::Cluster;
 use wellhead_query::warnings::QueryWarnings;
 use wellhead_query::{Program, Request};
 use wellhead_streams::Schema;
+use wellhead_streams::sql::memory::MemoryLimit;
 use wellhead_streams::sql::memory::rlimit_bytes;
 use wellhead_streams::sql::{Catalog, OneOffQuery};
 
@@ -136,8 +132,7 @@ impl Engine {
 
     fn prepare(&self, query: &OneOffQuery, catalog: &Catalog) -> Result<(Program, SessionContext)> {
         let memory = self.memory;
-        let executor = &BuiltInFunctions(LazyLock::new(BuiltInFunctions::context));
-        let program = Program::new(&Request { query, catalog, executor, memory })?;
+        let program = Program::new(&Request { query, catalog, memory })?;
         let context = self.context(&program).map_err(|e| user_error(&e, query, memory))?;
         Ok((program, context))
     }
@@ -182,32 +177,6 @@ impl Engine {
             .block_on(self.runtime.spawn(task))
             .map_err(|e| Error::new(Code::FAIL, format!("the query failed: {e}")))?
             .map_err(|e| user_error(&e, q, self.memory))
-    }
-}
-
-struct BuiltInFunctions(LazyLock<SessionContext>);
-
-impl BuiltInFunctions {
-    fn context() -> SessionContext {
-        let set = |config: SessionConfig, (name, value)| config.set_str(name, value);
-        SessionContext::new_with_config(SETTINGS.into_iter().fold(SessionConfig::new(), set))
-    }
-}
-
-impl Executor for BuiltInFunctions {
-    fn function_kind(&self, name: &str) -> Option<FunctionKind> {
-        let scalar = self.0.udf(name).map(|_| FunctionKind::Scalar);
-        scalar.or_else(|_| self.0.udaf(name).map(|_| FunctionKind::Aggregate)).ok()
-    }
-
-    fn type_of(&self, query: &str, arguments: SchemaRef) -> Result<DataType> {
-        let plan = futures::executor::block_on(async {
-            self.0.deregister_table(ARGUMENTS)?;
-            self.0.register_table(ARGUMENTS, Arc::new(EmptyTable::new(arguments)))?;
-            self.0.state().create_logical_plan(query).await
-        });
-        let plan = plan.map_err(|e| plain_error(&e.strip_backtrace()))?;
-        Ok(plan.schema().field(0).data_type().clone())
     }
 }
 

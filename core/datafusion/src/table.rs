@@ -25,10 +25,10 @@ use wellhead_query::cache::{CachedScan, ChunkReader, ScanCache};
 use wellhead_query::decode::{EarlyFilter, RecordDecoder};
 use wellhead_query::input::TopicScan;
 use wellhead_query::latest::LatestByKey;
-use wellhead_query::limits::MemoryLimit;
 use wellhead_query::scan::{Cluster, PartitionRange, Range, Reader, RecordReader, Topic};
 use wellhead_query::warnings::QueryWarnings;
 use wellhead_streams::plan::SourceKind;
+use wellhead_streams::sql::memory::MemoryLimit;
 
 /// The backpressure limit of each reader thread.
 const QUEUED_BATCHES_MAX: usize = 2;

@@ -1,15 +1,13 @@
-//! Extends the binder's catalog with files and DataFusion's functions.
+//! Extends the binder's catalog with files.
 
 use crate::Request;
 use crate::input::Table;
-use crate::translate::foreign;
 use crate::warnings::QueryWarnings;
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use wellhead_base::{Error, Result};
-use wellhead_expr::expr::Scalar;
 use wellhead_sql::plan::{Scan, TableOptions};
-use wellhead_sql::{Catalog, FunctionKind, Relation, RelationKind, SqlType};
+use wellhead_sql::{Catalog, Relation, RelationKind};
 use wellhead_streams::sql::WINDOWS;
 
 type Tables = HashMap<(String, TableOptions), Table>;
@@ -78,16 +76,7 @@ impl Catalog for QueryCatalog<'_> {
         Ok(relation)
     }
 
-    fn foreign_kind(&self, name: &str) -> Option<FunctionKind> {
-        foreign::kind(self.request.executor, name)
-    }
-
-    fn foreign_type(
-        &self,
-        kind: FunctionKind,
-        name: &str,
-        args: &[(SqlType, Option<Scalar>)],
-    ) -> Result<SqlType> {
-        foreign::sql_type(self.request.executor, kind, name, args)
+    fn evaluates_rows_once(&self) -> bool {
+        true
     }
 }

@@ -1,16 +1,11 @@
-//! What the translation asks of a DataFusion, and how its errors are worded.
+//! DataFusion's settings, and how its errors are worded.
 
-use crate::limits::MemoryLimit;
-use arrow_schema::{DataType, SchemaRef};
-use wellhead_base::{Code, Error, Result};
-pub use wellhead_sql::FunctionKind;
+use wellhead_base::{Code, Error};
 use wellhead_streams::sql::OneOffQuery;
-
-/// The table that [`Executor::type_of`] reads.
-pub const ARGUMENTS: &str = "arguments";
+use wellhead_streams::sql::memory::MemoryLimit;
 
 /// The settings with which an executor reads generated SQL.
-pub const SETTINGS: [(&str, &str); 5] = [
+pub(crate) const SETTINGS: [(&str, &str); 5] = [
     ("datafusion.sql_parser.enable_ident_normalization", "false"),
     ("datafusion.sql_parser.map_string_types_to_utf8view", "false"),
     // The binder limits the nesting.
@@ -20,16 +15,8 @@ pub const SETTINGS: [(&str, &str); 5] = [
     ("datafusion.execution.parquet.coerce_int96", "us"),
 ];
 
-/// Types the functions that only DataFusion has.
-pub trait Executor: Sync {
-    fn function_kind(&self, name: &str) -> Option<FunctionKind>;
-
-    /// Plans a query over the table [`ARGUMENTS`], and returns the type of its only column.
-    fn type_of(&self, query: &str, arguments: SchemaRef) -> Result<DataType>;
-}
-
 /// DataFusion's message, without the prefixes of the layers that it has passed.
-pub fn plain_error(message: &str) -> Error {
+fn plain_error(message: &str) -> Error {
     const PREFIXES: [&str; 8] = [
         "DataFusion error: ",
         "Error during planning: ",

@@ -16,7 +16,6 @@ pub mod formulas;
 pub mod function;
 pub mod input;
 pub mod latest;
-pub mod limits;
 pub mod output;
 mod program;
 pub mod scan;

@@ -1,20 +1,19 @@
 //! A one-off query in the form that an executor runs.
 
 use crate::Cancellation;
-use crate::executor::{Executor, SETTINGS};
+use crate::executor::SETTINGS;
 use crate::export::Export;
 use crate::function::Function;
 use crate::input::Input;
-use crate::limits::MemoryLimit;
 use crate::output::Output;
 use crate::warnings::QueryWarnings;
 use std::sync::Arc;
+use wellhead_streams::sql::memory::MemoryLimit;
 use wellhead_streams::sql::{Catalog, OneOffQuery};
 
 pub struct Request<'a> {
     pub query: &'a OneOffQuery,
     pub catalog: &'a Catalog,
-    pub executor: &'a dyn Executor,
     pub memory: MemoryLimit,
 }
 

@@ -1,9 +1,9 @@
-//! What the binder needs to know about relations, and about the engine's own functions.
+//! What the binder needs to know about relations, user-defined functions and the executor.
 
 use crate::SqlType;
 use crate::plan::TableOptions;
 use wellhead_base::Result;
-use wellhead_expr::expr::{Scalar, Signature, functions};
+use wellhead_expr::expr::Signature;
 
 pub trait Catalog {
     /// Resolves a name in FROM. The parts of a dotted name are joined with dots.
@@ -13,28 +13,10 @@ pub trait Catalog {
         None
     }
 
-    /// Whether the engine has a function or operator of this lowercase name. Table functions are
-    /// only asked for their type.
-    fn foreign_kind(&self, _name: &str) -> Option<FunctionKind> {
-        None
+    /// Whether the executor never evaluates a row again to retract it, as `random()` requires.
+    fn evaluates_rows_once(&self) -> bool {
+        false
     }
-
-    /// The result type of such a call. Each argument has its value if it is a literal.
-    fn foreign_type(
-        &self,
-        _kind: FunctionKind,
-        name: &str,
-        _args: &[(SqlType, Option<Scalar>)],
-    ) -> Result<SqlType> {
-        functions::find(name).map(|_| SqlType::Null)
-    }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FunctionKind {
-    Scalar,
-    Aggregate,
-    Table,
 }
 
 #[derive(Clone, Debug)]

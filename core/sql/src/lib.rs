@@ -20,7 +20,7 @@ pub use bind::{
     Describer, Mode, NamedTarget, RowScope, SYNONYMS, bind, bind_expression, column_name,
     in_definition,
 };
-pub use catalog::{Catalog, FunctionKind, Relation, RelationKind};
+pub use catalog::{Catalog, Relation, RelationKind};
 pub use dialect::{Postgres, is_postgres};
 pub use parse::{parse_definition, parse_query};
 pub use stack::with_large_stack;

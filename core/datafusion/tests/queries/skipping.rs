@@ -2,7 +2,6 @@
 
 use crate::common::one_off;
 use crate::common::{Session, WAIT};
-use datafusion::arrow::datatypes::{DataType, SchemaRef};
 use datafusion::arrow::util::display::array_value_to_string;
 use std::fs;
 use std::ops::Range;
@@ -12,13 +11,12 @@ use wellhead_client::{Producer, ProducerRecord, TopicPartition};
 use wellhead_datafusion::Engine;
 use wellhead_query::cache::{CachedScan, ChunkReader, ScanCache};
 use wellhead_query::decode::RecordDecoder;
-use wellhead_query::executor::{Executor, FunctionKind};
 use wellhead_query::input::InputSource;
-use wellhead_query::limits::MemoryLimit;
 use wellhead_query::scan::{self, Cluster, Topic};
 use wellhead_query::warnings::QueryWarnings;
 use wellhead_query::{Program, Request};
 use wellhead_streams::sql::OneOffQuery;
+use wellhead_streams::sql::memory::MemoryLimit;
 
 /// The unit gives `ts` milliseconds. A column of microseconds is stored as text, and skips nothing.
 const STREAM: &str = "CREATE STREAM t (ts timestamp, n int, s string) \
@@ -106,8 +104,7 @@ impl Fixture {
     /// The rows that the query's first scan reads of `ts` and `n`.
     fn rows_read(&self, text: &str) -> i64 {
         let (query, memory) = (&parse(text), MemoryLimit::new(1 << 30).unwrap());
-        let request =
-            Request { query, catalog: &self.session.catalog, executor: &NoFunctions, memory };
+        let request = Request { query, catalog: &self.session.catalog, memory };
         let Program { inputs, warnings, in_order, .. } = Program::new(&request).unwrap();
         let InputSource::Topic(scan) = &inputs[0].source else { panic!("{text}") };
 
@@ -128,17 +125,6 @@ impl Fixture {
             sets.map(|set| decoder.decode(&set).unwrap().batch.num_rows()).sum()
         };
         rows as i64
-    }
-}
-
-struct NoFunctions;
-
-impl Executor for NoFunctions {
-    fn function_kind(&self, _: &str) -> Option<FunctionKind> {
-        None
-    }
-    fn type_of(&self, query: &str, _: SchemaRef) -> wellhead_base::Result<DataType> {
-        panic!("{query} calls a function of DataFusion")
     }
 }
 

@@ -1,7 +1,6 @@
 //! Writes Parquet. A column that a query passes through keeps its Arrow type.
 
 use super::FileEncoder;
-use crate::limits::MemoryLimit;
 use crate::output::Output;
 use crate::output::{needs_export, to_physical};
 use crate::scan::{EXTENSION, JSON};
@@ -17,6 +16,7 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_expr::chunk::kernel;
 use wellhead_files::Writer;
 use wellhead_sql::SqlType;
+use wellhead_streams::sql::memory::MemoryLimit;
 
 pub struct ParquetFile {
     writer: ArrowWriter<Sink>,

@@ -5,15 +5,15 @@ use super::microseconds::DURATION;
 use super::rows::clause;
 use super::scalar::order_by;
 use super::value::{Definition, Value, list};
-use super::{Translator, fold, foreign};
+use super::{Translator, fold};
 use crate::function::Kernel;
 use arrow_schema::DataType;
 use wellhead_base::{Error, Result};
 use wellhead_expr::Type;
 use wellhead_expr::expr::{Expr, json_order, lit};
 use wellhead_sql::SqlType;
-use wellhead_sql::aggregate::{family, skips_nulls};
-use wellhead_sql::plan::{AggregateCall, ColumnId, conjunction};
+use wellhead_sql::aggregate::{COVARIANCE, family, skips_nulls};
+use wellhead_sql::plan::{AggregateCall, ColumnId, arguments, conjunction};
 
 /// DataFusion's aggregates that can follow a moving frame.
 const RETRACTABLE: [&str; 13] = [
@@ -75,7 +75,7 @@ impl Translator<'_> {
     ) -> Result<Value> {
         let (call, ty) = (self.normalized(call.clone())?, self.columns[id].ty.clone());
         let of_durations = matches!(ty, SqlType::Duration | SqlType::FractionalDuration);
-        let value = call.args.first().filter(|_| of_durations && !call.foreign);
+        let value = call.args.first().filter(|_| of_durations);
         let Some(micros) = value.and_then(|e| self.in_microseconds(e)) else {
             return self.physical_aggregate(&call, &ty.physical(), calls);
         };
@@ -100,12 +100,14 @@ impl Translator<'_> {
             return self.fold_frames(call, result, calls);
         }
 
-        let args = self.scalars(&call.args)?;
         let clauses = self.clauses(call, calls.over.is_some())?;
-        if call.foreign {
-            let ty = foreign::arrow_type(self.catalog.request.executor, name, &args)?;
-            return Ok(self.add_call(calls, &clauses.call(name, &list(&args), ty)));
+        if name == COVARIANCE {
+            let pair = self.scalars(&pair_of(&call.args[0]))?;
+            return Ok(
+                self.add_call(calls, &clauses.call("covar_pop", &list(&pair), result.arrow()))
+            );
         }
+        let args = self.scalars(&call.args)?;
         let Some(value) = args.first() else {
             return Ok(self.add_call(calls, &clauses.call("count", "*", DataType::Int64)));
         };
@@ -173,9 +175,6 @@ impl Translator<'_> {
                 }
             }
         }
-        if call.foreign {
-            return Ok(call);
-        }
         let name = family(&call.function);
         if name == "reduce" {
             return Err(Error::invalid_arg("reduce() needs a continuous query: add EMIT CHANGES"));
@@ -241,6 +240,14 @@ impl Translator<'_> {
     }
 }
 
+/// The two elements of a list.
+fn pair_of(list: &Expr) -> [Expr; 2] {
+    match arguments(list, "make_array") {
+        Some([first, second]) => [first.clone(), second.clone()],
+        _ => [0, 1].map(|nth| wellhead_expr::expr::call("list_get", [list.clone(), lit(nth)])),
+    }
+}
+
 /// FILTER and IGNORE NULLS as one condition.
 fn row_filter(call: &AggregateCall) -> Option<Expr> {
     let present = call.args.first().filter(|_| call.ignore_nulls).map(|e| e.clone().is_not_null());
@@ -265,9 +272,8 @@ fn is_native(call: &AggregateCall, result: &Type) -> bool {
 fn is_native_over(call: &AggregateCall, result: &Type, over: &Over) -> bool {
     let name = call.function.as_str();
     let can_retract = RETRACTABLE.contains(&name) && (!call.distinct || name == "count");
-    call.foreign
-        || is_native(call, result)
-            && call.order_by.is_empty()
-            && (can_retract || !over.retracts)
-            && !(is_first_or_last(call) && call.filter.is_some())
+    is_native(call, result)
+        && call.order_by.is_empty()
+        && (can_retract || !over.retracts)
+        && !(is_first_or_last(call) && call.filter.is_some())
 }

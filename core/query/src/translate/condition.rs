@@ -13,7 +13,7 @@ use wellhead_base::Result;
 use wellhead_expr::Type;
 use wellhead_expr::expr::{Expr, Scalar, call, functions};
 use wellhead_sql::SqlType;
-use wellhead_sql::plan::{ColumnId, ForeignCall, arguments, conjunction, conjuncts};
+use wellhead_sql::plan::{ColumnId, arguments, conjunction, conjuncts, is_volatile};
 use wellhead_sql::rules::is_movable;
 use wellhead_sql::typing::{Typed, join_keys};
 
@@ -190,10 +190,10 @@ fn precise_literal(e: &Expr) -> Option<Value> {
 
 /// Whether DataFusion may copy an operand: it is not volatile, and has no such copies itself.
 fn is_repeatable(e: &Expr) -> bool {
-    let mut repeatable = true;
+    let mut repeatable = !is_volatile(e);
     e.walk(&mut |part| {
         let copies = ["between", "in", "is_distinct"].iter().any(|f| arguments(part, f).is_some());
-        repeatable &= !copies && ForeignCall::of(part).is_none();
+        repeatable &= !copies;
     });
     repeatable
 }

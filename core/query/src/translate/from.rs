@@ -43,16 +43,16 @@ impl Translator<'_> {
                     _ => e,
                 })?)
             }
-            Source::Unnest { .. } => {
-                let mut rows = self.unit();
-                let columns = self.unnest_item(&mut rows, item, false)?;
-                (rows, columns)
-            }
-            Source::Function(call) => {
-                let (from, column) =
-                    self.table_function(call).map_err(|e| item.position.annotate(&e))?;
-                self.close(Block::new(Rows::new(from), vec![column]))
-            }
+            Source::Unnest { .. } => match self.streamed_series(&item.source)? {
+                Some(from) => {
+                    self.close(Block::new(Rows::new(from), vec![Value::int("\"value\"")]))
+                }
+                None => {
+                    let mut rows = self.unit();
+                    let columns = self.unnest_item(&mut rows, item, false)?;
+                    (rows, columns)
+                }
+            },
             Source::WorkTable(number) => self.work_table(*number),
         };
         self.bind(&item.columns, columns);

@@ -15,8 +15,8 @@ use wellhead_expr::Type;
 use wellhead_expr::expr::{Expr, col};
 use wellhead_expr::failures::FailureScope;
 use wellhead_sql::plan::{
-    ColumnId, Distinct, ForeignCall, FromItem, JoinKind, Query, Select, WindowTableKind, arguments,
-    conjunction, conjuncts, rewrite,
+    ColumnId, Distinct, FromItem, JoinKind, Query, Select, WindowTableKind, arguments, conjunction,
+    conjuncts, is_volatile, rewrite,
 };
 use wellhead_streams::run::selection::KeySet;
 
@@ -102,10 +102,9 @@ impl Translator<'_> {
         let others: Vec<_> = all.into_iter().filter(|e| equal_column(e).is_none()).collect();
         let mut own = substitute(&others, &keys);
         own.retain(|e| {
-            let (columns, mut is_foreign) = (e.columns(), false);
-            e.walk(&mut |part| is_foreign |= ForeignCall::of(part).is_some());
+            let columns = e.columns();
             let reads_item = columns.iter().all(|name| ColumnId::parse(name).is_some_and(is_own));
-            reads_item && !is_foreign && !columns.is_empty()
+            reads_item && !is_volatile(e) && !columns.is_empty()
         });
         own
     }

@@ -10,7 +10,7 @@ use wellhead_expr::expr::{Expr, Scalar, call, col, lambda, lit};
 use wellhead_expr::failures::FailureScope;
 use wellhead_expr::headers;
 use wellhead_sql::SqlType;
-use wellhead_sql::plan::{ColumnId, ForeignCall, SortKey, arguments, rewrite};
+use wellhead_sql::plan::{ColumnId, SortKey, arguments, is_volatile, rewrite};
 
 /// Below this many of DataFusion's operators, the rest of an expression is a function.
 pub const NATIVE_DEPTH_MAX: usize = 12;
@@ -81,43 +81,26 @@ impl Translator<'_> {
 
     /// None if DataFusion cannot evaluate the outermost operator with our semantics.
     fn native(&mut self, e: &Expr, depth: usize) -> Result<Option<Value>> {
-        if let Some(call) = self.as_foreign(e) {
-            return self.foreign_scalar(&call).map(Some);
+        if let Some(args) = self.series_arguments(e) {
+            return self.series_list(args).map(Some);
         }
         match e {
             Expr::Col(name) => self.column(name).map(Some),
             _ if depth >= NATIVE_DEPTH_MAX || e.columns().is_empty() => Ok(None),
             Expr::Call { name, args } if name == "json_get" => self.member(args, depth + 1),
-            Expr::Call { name, args } if name == "if" && args.len() == 3 && guards_foreign(e) => {
-                let when = [(args[0].clone(), args[1].clone())];
-                self.case(&when, Some(&args[2]), &self.type_of(e)?, depth + 1)
-            }
             Expr::Call { name, args } => match self.precise_value(e, depth + 1)? {
                 None => self.predicate(name, args, depth + 1),
                 precise => Ok(precise),
             },
             Expr::Case { when, otherwise } => {
                 let is_precise = self.reads_microseconds(e) && self.type_of(e)? == Type::Timestamp;
-                if !is_precise && !guards_foreign(e) {
+                if !is_precise {
                     return Ok(None);
                 }
-                self.case(when, otherwise.as_deref(), &self.type_of(e)?, depth + 1)
+                self.case(when, otherwise.as_deref(), &Type::Timestamp, depth + 1)
             }
             Expr::Cast { .. } => self.precise_value(e, depth + 1),
             Expr::Lit(_) => Ok(None),
-        }
-    }
-
-    fn as_foreign(&self, e: &Expr) -> Option<ForeignCall> {
-        // Ours is null beyond a million elements; here only the memory limits the list.
-        let is_int = |arg: &Expr| self.type_of(arg).is_ok_and(|ty| ty == Type::Int);
-        match arguments(e, "generate_series") {
-            Some(args) if args.iter().all(is_int) => Some(ForeignCall {
-                name: "generate_series".to_owned(),
-                args: args.iter().map(|arg| (arg.clone(), SqlType::Int)).collect(),
-                returns: SqlType::List(Box::new(SqlType::Int)),
-            }),
-            _ => ForeignCall::of(e),
         }
     }
 
@@ -175,6 +158,12 @@ impl Translator<'_> {
             Some(col(&parameters[at].0))
         });
         error.map_or(Ok(()), Err)?;
+        if is_volatile(&e) {
+            // DataFusion neither folds nor shares a call that has a volatile argument.
+            parameters.push(("unused".to_owned(), SqlType::Float));
+            args.push(Value::new("random()", DataType::Float64));
+        }
+
         let identity = Some(format!("{e:?} {parameters:?}"));
         let folding = FailureScope::enter();
         let compiled = Compiled::new(&e, parameters)?;
@@ -200,19 +189,14 @@ impl Translator<'_> {
         if let Expr::Col(name) = part {
             return Ok(Some((self.column(name)?, self.column_type(name))));
         }
-        if let Some(call) = self.as_foreign(part) {
-            if self.type_of(part).is_err() {
-                let why = format!("{} cannot read the parameter of a lambda", call.name);
-                return Err(Error::invalid_arg(why));
-            }
-            return Ok(Some((self.foreign_scalar(&call)?, call.returns)));
+        if let Some(args) = self.series_arguments(part) {
+            return Ok(Some((self.series_list(args)?, SqlType::List(Box::new(SqlType::Int)))));
         }
         // A function would discard the microseconds of a timestamp again.
         let is_precise = has_microseconds
             && self.reads_microseconds(part)
             && (matches!(part, Expr::Case { .. }) || self.type_of(part) != Ok(Type::Timestamp));
-        let is_better_native =
-            arguments(part, "json_get").is_some() || guards_foreign(part) || is_precise;
+        let is_better_native = arguments(part, "json_get").is_some() || is_precise;
         // A part that reads the parameter of a lambda has no type by itself.
         if is_better_native
             && arguments(part, lambda::LAMBDA).is_none()
@@ -222,16 +206,6 @@ impl Translator<'_> {
         }
         Ok(None)
     }
-}
-
-/// Whether it is a conditional around one of DataFusion's functions. As an argument of ours, that
-/// would see every row, and could fail for those that the condition excludes.
-fn guards_foreign(e: &Expr) -> bool {
-    let mut found = false;
-    if matches!(e, Expr::Case { .. }) || arguments(e, "if").is_some() {
-        e.walk(&mut |part| found |= ForeignCall::of(part).is_some() && !part.columns().is_empty());
-    }
-    found
 }
 
 /// The steps of `$.a["b"]`. None if the path has an index or an escape.

@@ -2,7 +2,7 @@
 
 use super::Translator;
 use crate::function::{Function, Kernel};
-use crate::output::{cast_exact, needs_export, to_physical};
+use crate::output::{cast_exact, to_physical};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, IntervalMonthDayNanoType};
 use arrow_array::{Array, ArrayRef, UInt32Array};
@@ -160,16 +160,6 @@ impl Translator<'_> {
         let (description, ty) = (format!("read as {ty}"), ty.clone());
         let convert: Kernel = Box::new(move |args| to_physical(&args[0], &ty));
         self.apply(Definition::new(&description, to, convert), std::slice::from_ref(value))
-    }
-
-    /// The value with Arrow's own types for dates, times and intervals.
-    pub fn exported(&mut self, value: &Value, ty: &SqlType) -> Result<Value> {
-        if !needs_export(&value.ty, ty) {
-            return Ok(value.clone());
-        }
-        let (description, to, ty) = (format!("export as {ty}"), ty.arrow(), ty.clone());
-        let export: Kernel = Box::new(move |args| ty.export(&to_physical(&args[0], &ty)?));
-        self.apply(Definition::new(&description, to, export), std::slice::from_ref(value))
     }
 
     /// Gives values of the type `ty` one Arrow type. Constants adapt to the columns if they can,

@@ -43,9 +43,8 @@ impl AggregateCall {
             call.distinct |= name == "topkdistinct";
             call.args.truncate(1);
         }
-        let Some(function) = resolve_name(name) else {
-            return Ok(AggregateCall { foreign: true, ..call });
-        };
+        let function = resolve_name(name)
+            .ok_or_else(|| Error::invalid_arg(format!("there is no aggregate {name}")))?;
         if !keeps_nulls(function) && nulls == Some(NullTreatment::RespectNulls) {
             return Err(unsupported("RESPECT NULLS", name));
         }

@@ -75,8 +75,8 @@ pub(super) struct Binder<'a> {
     pub ctes: Vec<Cte>,
     pub usage: Usage,
     pub warnings: Vec<String>,
-    /// The expression is computed once for each row that a statement writes.
-    pub writes_rows: bool,
+    /// Whether `random()` and the like may be called, because no row is evaluated twice.
+    pub allows_volatile: bool,
     /// With them, a placeholder is a null of its type, so the plan only describes the statement.
     pub parameters: Option<&'a ParameterTypes>,
 }
@@ -98,7 +98,7 @@ pub(super) struct Usage {
 
 impl<'a> Binder<'a> {
     pub fn new(text: &'a Annotations, catalog: &'a dyn Catalog, mode: Mode) -> Binder<'a> {
-        let (columns, blocks, ctes, usage, warnings, writes_rows) = Default::default();
+        let (columns, blocks, ctes, usage, warnings) = Default::default();
         Binder {
             text,
             catalog,
@@ -109,7 +109,7 @@ impl<'a> Binder<'a> {
             ctes,
             usage,
             warnings,
-            writes_rows,
+            allows_volatile: catalog.evaluates_rows_once(),
             parameters: None,
         }
     }

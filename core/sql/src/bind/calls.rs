@@ -1,15 +1,15 @@
 //! Binds calls of scalar functions, their lambdas, and aggregates.
 
 use super::expression::size;
-use super::naming::{NATIVE, function_name};
+use super::naming::function_name;
 use super::postgres_calls::statistic;
 use super::scope::{Binding, Clause};
 use super::zones::returns_instant;
 use super::{Binder, Mode, clauses};
-use crate::plan::{Aggregate, AggregateCall, ColumnId, ForeignCall, SortKey, reads_clock};
+use crate::plan::{Aggregate, AggregateCall, ColumnId, SortKey, reads_clock};
 use crate::syntax::{arguments_of, name_position};
 use crate::typing::{self, AggregateTyping, Typed, postgres};
-use crate::{FunctionKind, Position, SqlType, aggregate};
+use crate::{Position, SqlType, aggregate};
 use sqlparser::ast;
 use wellhead_base::error::Cause;
 use wellhead_base::{Error, Result};
@@ -18,8 +18,6 @@ use wellhead_expr::expr::lambda::LAMBDA;
 use wellhead_expr::expr::{Expr, PROCTIME, Scalar, Signature, call, col, functions, lit};
 
 const PARAMETER: &str = "_parameter";
-/// DataFusion's functions that give another value at each call.
-const VOLATILE: [&str; 3] = ["random", "rand", "uuid"];
 
 /// How to read the column of an aggregate or window function.
 pub(super) struct CallResult {
@@ -40,25 +38,21 @@ impl Binder<'_> {
         if name == "user_function" {
             // The canonical text of a call has its signature.
             let e = call(name, self.exprs(&arguments_of(f)?)?.into_iter().map(|arg| arg.expr));
-            if ForeignCall::of(&e).is_some() {
-                return Err(Error::invalid_arg("there is no such user-defined function"));
-            }
             return self.columns.type_of(&e).map(|ty| Typed::new(e, ty.into()));
         }
-        if let Some(definition) = statistic(&name).filter(|_| self.foreign_kind(&name).is_none()) {
+        if let Some(definition) = statistic(&name) {
             return self.statistic(&definition, f);
         }
-        let is_scalar = ["unnest", "grouping"].contains(&name.as_str())
+        let is_scalar = ["unnest", "grouping", "range"].contains(&name.as_str())
             || postgres::is_borrowed(&name)
             || typing::is_function(&name)
-            || (self.postgres().is_some() && postgres::is_function(&name))
-            || (!aggregate::is_known(&name) && self.is_foreign(&name));
+            || (self.postgres().is_some() && postgres::is_function(&name));
         if !is_scalar {
             return match &f.over {
-                Some(over) if self.is_aggregate(&name) || super::over::is_window(&name) => {
+                Some(over) if aggregate::is_known(&name) || super::over::is_window(&name) => {
                     self.window_call(&name, f, over, position)
                 }
-                None if self.is_aggregate(&name) => self.aggregate(&name, f, position),
+                None if aggregate::is_known(&name) => self.aggregate(&name, f, position),
                 _ => Err(self
                     .syntax_error(e, &no_function(&name))
                     .with_cause(Cause::UnknownFunction)),
@@ -79,10 +73,6 @@ impl Binder<'_> {
         }
     }
 
-    fn is_aggregate(&self, name: &str) -> bool {
-        aggregate::is_known(name) || self.foreign_kind(name) == Some(FunctionKind::Aggregate)
-    }
-
     fn scalar_function(&mut self, name: &str, written: &[&ast::Expr]) -> Result<Typed> {
         let (mut args, mut values) = (Vec::new(), 0);
         for e in written {
@@ -101,7 +91,11 @@ impl Binder<'_> {
 
     /// Types a call. The engine's own function applies if there is no built-in one for it.
     pub fn call(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
-        if let Some(pg) = self.postgres().filter(|_| !self.is_foreign(name)) {
+        if name == "range" {
+            let args = self.range_as_series(args)?;
+            return typing::call("generate_series", args);
+        }
+        if let Some(pg) = self.postgres() {
             let before: usize = args.iter().map(size).sum();
             let value = pg.call(name, args)?;
             return self
@@ -109,10 +103,9 @@ impl Binder<'_> {
                 .map(|()| value.with_instant(true));
         }
 
-        if !self.is_foreign(name) && postgres::is_borrowed(name) && !typing::is_function(name) {
+        if postgres::is_borrowed(name) && !typing::is_function(name) {
             return postgres::borrowed_call(name, args);
         } else if name == "generate_series"
-            && !self.is_foreign(name)
             && matches!(args.first().map(|arg| &arg.ty), Some(SqlType::Date | SqlType::Timestamp))
         {
             return postgres::borrowed_call("_generate_series", args);
@@ -120,29 +113,32 @@ impl Binder<'_> {
 
         let name =
             if name == "||" && self.mode == Mode::OneOff { concatenation(&args) } else { name };
-        let (is_known, is_instant) = (typing::is_function(name), returns_instant(name, &args));
-        let spare = (may_be_foreign(name, &args) && self.is_foreign(name)).then(|| args.clone());
+        let is_instant = returns_instant(name, &args);
         let before: usize = args.iter().map(size).sum();
-        let value = match (typing::call(name, args), spare) {
-            (Err(ours), Some(args)) => {
-                let call = self.foreign(FunctionKind::Scalar, name, args);
-                let call = call.map_err(|theirs| if is_known { ours } else { theirs })?;
-                self.usage.volatile_calls += usize::from(VOLATILE.contains(&name));
-                let ty = call.returns.clone();
-                Typed::new(call.into_expr(), ty)
-            }
-            (value, _) => value?,
-        };
+        let value = typing::call(name, args)?;
         self.count_nodes(size(&value).saturating_sub(before))?;
         Ok(value.with_instant(is_instant))
     }
 
-    pub fn foreign(&self, kind: FunctionKind, name: &str, args: Vec<Typed>) -> Result<ForeignCall> {
-        let literal = |e: &Expr| if let Expr::Lit(value) = e { Some(value.clone()) } else { None };
-        let types: Vec<_> = args.iter().map(|arg| (arg.ty.clone(), literal(&arg.expr))).collect();
-        let returns = self.catalog.foreign_type(kind, name, &types)?;
-        let args = args.into_iter().map(|arg| (arg.expr, arg.ty)).collect();
-        Ok(ForeignCall { name: name.to_owned(), args, returns })
+    /// Converts the arguments of `range([start,] stop[, step])`, which excludes `stop`.
+    fn range_as_series(&mut self, args: Vec<Typed>) -> Result<Vec<Typed>> {
+        let is_int = |arg: &Typed| matches!(arg.ty, SqlType::Int | SqlType::Null);
+        if !(1..=3).contains(&args.len()) || !args.iter().all(is_int) {
+            let why = "range takes one to three integers: for other types, use generate_series";
+            return Err(Error::invalid_arg(why));
+        }
+
+        let args = args.into_iter().map(|arg| typing::cast(arg, &SqlType::Int));
+        let mut args = args.collect::<Result<Vec<_>>>()?;
+        if args.len() == 1 {
+            args.insert(0, typing::literal(0.into()));
+        }
+        let direction = match args.get(2) {
+            Some(step) => call("sign", [self.copy(step)?.expr]).cast(Type::Int),
+            None => lit(1),
+        };
+        args[1] = Typed::new(call("-", [args[1].expr.clone(), direction]), SqlType::Int);
+        Ok(args)
     }
 
     /// Binds `_lambda('x', body)`.
@@ -281,38 +277,8 @@ impl Binder<'_> {
             .iter_mut()
             .for_each(|key| key.expr = typing::sort_key(typed(&key.expr)).expr);
 
-        let args: Vec<Typed> = bound.args.iter().map(typed).collect();
-        let ours = match (!bound.foreign)
-            .then(|| built_in(bound.clone(), args.first().cloned(), self.mode))
-        {
-            Some(Err(e)) if self.foreign_kind(name).is_some() => Some(e),
-            Some(typed) => return typed,
-            None => None,
-        };
-
-        let call =
-            self.foreign(FunctionKind::Aggregate, name, args).map_err(|e| ours.unwrap_or(e))?;
-        bound.distinct |= bound.function.ends_with("_distinct") && !name.ends_with("_distinct");
-        let bound = AggregateCall { function: call.name, foreign: true, ..bound };
-        Ok((bound, CallResult { ty: call.returns, typing: None }))
-    }
-}
-
-/// Whether DataFusion's function of this name may take arguments that ours refuses.
-fn may_be_foreign(name: &str, args: &[Typed]) -> bool {
-    // DataFusion has only strftime patterns, and prints any other pattern as it is.
-    let is_strftime = |arg: &Typed| match &arg.expr {
-        Expr::Lit(Scalar::String(pattern)) => pattern.contains('%'),
-        _ => true,
-    };
-    match name {
-        "to_char" | "date_format" => args.iter().skip(1).all(is_strftime),
-        "to_date" | "to_timestamp" | "to_timestamp_seconds" | "to_timestamp_millis" => {
-            (args.len() > 1 || name == "to_date") && args.iter().skip(1).all(is_strftime)
-        }
-        "from_unixtime" => args.len() == 2,
-        "date_bin" => true,
-        _ => NATIVE.contains(&name) || functions::lookup(name).is_none(),
+        let value = bound.args.first().map(typed);
+        typed_aggregate(bound, value, self.mode)
     }
 }
 
@@ -328,7 +294,7 @@ fn concatenation(args: &[Typed]) -> &'static str {
     }
 }
 
-fn built_in(
+fn typed_aggregate(
     mut call: AggregateCall,
     value: Option<Typed>,
     mode: Mode,

@@ -9,10 +9,9 @@ use super::{Binder, Mode, RowScope, column_name};
 use crate::plan::{Body, ColumnId, FromItem, Query, Source, TableOptions};
 use crate::syntax::{self, Action, Change, NewRows, Value, unnested};
 use crate::typing::postgres::{Modifier, Target};
-use crate::{Catalog, FunctionKind, Relation, SqlType};
+use crate::{Catalog, SqlType};
 use sqlparser::ast::{self, Expr as E, SelectItem};
 use wellhead_base::Result;
-use wellhead_expr::expr::{Scalar, Signature};
 use wellhead_expr::sql::names;
 
 /// A column's name and type.
@@ -41,8 +40,8 @@ impl Describer {
         catalog: &dyn Catalog,
         declared: Declared<'_>,
     ) -> Result<Vec<NamedTarget>> {
-        let catalog = &WithVolatileFunctions(catalog);
-        let binder = Binder::new(&query.annotations, catalog, Mode::OneOff);
+        let mut binder = Binder::new(&query.annotations, catalog, Mode::OneOff);
+        binder.allows_volatile = true;
         let mut bound = bind_with(query, Binder { parameters: Some(&self.0), ..binder })?;
         let stored = |(table, index): (&str, usize)| {
             let relation = catalog.relation(table, &TableOptions::new()).ok()?;
@@ -205,31 +204,5 @@ fn origin_in(item: &FromItem, id: ColumnId) -> Option<(&str, usize)> {
             origin(query, *query.output.get(index)?)
         }
         _ => None,
-    }
-}
-
-/// Adds the functions that only DataFusion computes.
-struct WithVolatileFunctions<'a>(&'a dyn Catalog);
-
-impl Catalog for WithVolatileFunctions<'_> {
-    fn relation(&self, name: &str, options: &TableOptions) -> Result<Relation> {
-        self.0.relation(name, options)
-    }
-
-    fn user_function(&self, name: &str) -> Option<Signature> {
-        self.0.user_function(name)
-    }
-
-    fn foreign_kind(&self, name: &str) -> Option<FunctionKind> {
-        matches!(name, "random" | "uuid").then_some(FunctionKind::Scalar)
-    }
-
-    fn foreign_type(
-        &self,
-        _: FunctionKind,
-        name: &str,
-        _: &[(SqlType, Option<Scalar>)],
-    ) -> Result<SqlType> {
-        Ok(if name == "uuid" { SqlType::String } else { SqlType::Float })
     }
 }

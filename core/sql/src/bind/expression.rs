@@ -1,9 +1,9 @@
 //! Binds scalar expressions: literals, casts, operators and row values.
 
 use super::{Binder, Mode, has_time_zone};
+use crate::SqlType;
 use crate::syntax::{name_parts, unnested};
 use crate::typing::{self, Typed};
-use crate::{FunctionKind, SqlType};
 use sqlparser::ast::{self, BinaryOperator as B, Expr as E};
 use wellhead_base::{Error, Result};
 use wellhead_expr::decimal::{DIGITS_MAX, Decimal};
@@ -184,9 +184,7 @@ impl Binder<'_> {
             }
             _ => match comparison(op) {
                 Some(name) => (name, false),
-                None if self.is_foreign(&symbol) || typing::postgres::is_borrowed(&symbol) => {
-                    (symbol.as_str(), false)
-                }
+                None if typing::postgres::is_borrowed(&symbol) => (symbol.as_str(), false),
                 None => return self.desugared(e),
             },
         };
@@ -243,16 +241,6 @@ impl Binder<'_> {
         }
         self.usage.day_counts.check(name, &args)?;
         self.call(name, args)
-    }
-
-    pub fn is_foreign(&self, name: &str) -> bool {
-        self.foreign_kind(name) == Some(FunctionKind::Scalar)
-    }
-
-    pub fn foreign_kind(&self, name: &str) -> Option<FunctionKind> {
-        let is_allowed =
-            self.postgres().is_none() || super::postgres_calls::FOREIGN.contains(&name);
-        self.catalog.foreign_kind(name).filter(|_| is_allowed)
     }
 }
 

@@ -6,7 +6,7 @@ use crate::plan::{
     Body, ColumnId, FromItem, Item, METADATA, Naming, Query, Scan, Select, Source, WindowTable,
 };
 use crate::syntax::{self, RelationName, WindowTableCall, table_position};
-use crate::{FunctionKind, Position, RelationKind, SqlType, typing};
+use crate::{Position, RelationKind, SqlType, typing};
 use sqlparser::ast::{self, TableFactor};
 use wellhead_base::{Error, Result};
 
@@ -194,15 +194,9 @@ impl Binder<'_> {
             )));
         }
         let args = self.exprs(&syntax::plain_arguments(name, args)?)?;
-        let is_constant = args.iter().all(|arg| arg.expr.columns().is_empty());
         let is_instant = args.iter().any(|arg| arg.is_instant);
-        let (source, ty) = if is_constant && self.foreign_kind(&function).is_some() {
-            let call = self.foreign(FunctionKind::Table, &function, args)?;
-            (Source::Function(call.clone()), call.returns)
-        } else {
-            let (list, element) = super::unnest::list_of(self.call(&function, args)?)?;
-            (Source::Unnest { lists: vec![list], ordinality: false, members: Vec::new() }, element)
-        };
+        let (list, ty) = super::unnest::list_of(self.call(&function, args)?)?;
+        let source = Source::Unnest { lists: vec![list], ordinality: false, members: Vec::new() };
         let columns = vec![self.add_column("value", ty, is_instant)];
         Ok(self.input(&function, (source, columns), false, position))
     }

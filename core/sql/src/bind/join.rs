@@ -233,7 +233,7 @@ impl Binder<'_> {
         let is_timed = more.within.is_some()
             || more.grace_ms.or(more.ttl_ms).is_some()
             || join.as_of.is_some();
-        if is_timed && matches!(join.right.source, Source::Unnest { .. } | Source::Function(_)) {
+        if is_timed && matches!(join.right.source, Source::Unnest { .. }) {
             let why = "WITHIN, GRACE, TTL and FOR SYSTEM_TIME need a name or a SELECT after JOIN";
             return Err(error(more.position, why));
         }

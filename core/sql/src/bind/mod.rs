@@ -4,9 +4,8 @@
 //! later, by its back end.
 //!
 //! The binder does not simplify, because the names of stores, changelogs and groups derive from how
-//! a query was written. Views and WITH queries are bound again at each use. A function that only
-//! DataFusion has is typed through the `Catalog` trait, and stays a foreign call. `Mode` selects
-//! the size limits, and the column names of a stored classic view.
+//! a query was written. Views and WITH queries are bound again at each use. `Mode` selects the
+//! size limits, and the column names of a stored classic view.
 
 mod binder;
 mod calls;

@@ -14,9 +14,9 @@ use std::collections::{HashMap, HashSet};
 use wellhead_base::Result;
 use wellhead_expr::expr::{Expr, Scalar, functions};
 
-/// The built-in functions that name their column in a one-off query, as foreign functions do.
+/// The functions that name their column when a one-off query reads a classic view.
 #[rustfmt::skip]
-pub(super) const NATIVE: &[&str] = &[
+const NAMING: &[&str] = &[
     "array_append", "array_avg", "array_cat", "array_concat", "array_distinct", "array_except",
     "array_intersect", "array_join", "array_length", "array_max", "array_min", "array_position",
     "array_prepend", "array_remove_all", "array_reverse", "array_slice", "array_sort", "array_sum",
@@ -219,7 +219,7 @@ fn one_off_name(f: &ast::Function) -> Option<String> {
         if list.duplicate_treatment == Some(ast::DuplicateTreatment::Distinct));
     let is_built_in = functions::lookup(&name).is_some();
     let function = match aggregate::resolve_name(&name) {
-        None if is_built_in && !NATIVE.contains(&name.as_str()) => return None,
+        None if is_built_in && !NAMING.contains(&name.as_str()) => return None,
         Some("count") if is_distinct => "count_distinct",
         Some(known) if name != "percentile_cont" => aggregate::family(known),
         _ => &name,

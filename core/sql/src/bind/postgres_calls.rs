@@ -1,10 +1,10 @@
 //! The calls that stand for other syntax: aggregates that are made of others, set-returning
 //! functions, `ARRAY(query)`, and named arguments.
 
-use super::Binder;
 use super::from::Input;
 use super::naming::function_name;
 use super::scope::{Binding, Visibility};
+use super::{Binder, clauses};
 use crate::syntax::{arguments_of, name_position};
 use crate::typing::{self, Typed, postgres};
 use crate::{Position, aggregate};
@@ -25,13 +25,6 @@ const COMPOSITE_AGGREGATES: [(&[&str], usize, &str); 3] = [
     ),
 ];
 
-/// DataFusion's functions that have PostgreSQL's meaning. No other is used.
-#[rustfmt::skip]
-pub(super) const FOREIGN: [&str; 9] = [
-    "random", "uuid", "range", "corr", "covar_pop", "covar_samp", "regr_slope", "regr_intercept",
-    "regr_r2",
-];
-
 const INTERVAL_FIELDS: [&str; 7] = ["years", "months", "weeks", "days", "hours", "mins", "secs"];
 
 impl Binder<'_> {
@@ -50,16 +43,15 @@ impl Binder<'_> {
         Ok(Some(match (name.as_str(), &f.args) {
             ("array", FunctionArguments::Subquery(query)) => self.array_of_rows(f, query)?,
             ("make_interval", FunctionArguments::List(list)) => self.make_interval(&list.args)?,
-            // A statement computes these once for each row that it writes.
-            ("random" | "gen_random_uuid", _)
-                if self.writes_rows && arguments_of(f)?.is_empty() =>
-            {
-                typing::call(
-                    if name == "random" { "_pg_random" } else { "_pg_random_uuid" },
-                    Vec::new(),
-                )?
+            ("random" | "uuid" | "gen_random_uuid", _) if self.allows_volatile => {
+                self.check(clauses::scalar_function(f), position)?;
+                if !arguments_of(f)?.is_empty() {
+                    return Err(Error::invalid_arg(format!("{name} takes no arguments")));
+                }
+                self.usage.volatile_calls += 1;
+                let kernel = if name == "random" { "_pg_random" } else { "_pg_random_uuid" };
+                typing::call(kernel, Vec::new())?
             }
-            ("gen_random_uuid", _) if self.is_foreign("uuid") => self.call("uuid", Vec::new())?,
             _ if returns_set(&name) => self.unnest_call(&[&as_list(f)], position)?,
             _ => return Ok(None),
         }))

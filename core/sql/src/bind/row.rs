@@ -42,7 +42,7 @@ impl RowScope {
         let mut binder = Binder { parameters, ..Binder::new(text, &NoRelations, Mode::OneOff) };
         let clause = if self.0.is_empty() { Clause::Constant } else { Clause::From };
         binder.blocks.push(Block { inputs: self.0.clone(), clause, ..Block::default() });
-        binder.writes_rows = true;
+        binder.allows_volatile = true;
         let value = binder.expr(e)?;
         if binder.block().select.subqueries.is_empty() {
             Ok(value)

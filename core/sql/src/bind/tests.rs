@@ -2,11 +2,10 @@
 
 use crate::plan::{BoundQuery, TableOptions};
 use crate::{
-    Catalog, FunctionKind, Mode, Relation, RelationKind, SqlType, bind, parse_definition,
-    parse_query, with_large_stack,
+    Catalog, Mode, Relation, RelationKind, SqlType, bind, parse_definition, parse_query,
+    with_large_stack,
 };
 use wellhead_base::{Error, Result};
-use wellhead_expr::expr::Scalar;
 
 struct Shop(Mode);
 
@@ -35,21 +34,8 @@ impl Catalog for Shop {
         Ok(Relation { name, kind, columns, key_len, instants, listed: None, definition })
     }
 
-    fn foreign_kind(&self, name: &str) -> Option<FunctionKind> {
-        match (self.0, name) {
-            (Mode::OneOff, "random" | "range" | "&") => Some(FunctionKind::Scalar),
-            (Mode::OneOff, "kendall") => Some(FunctionKind::Aggregate),
-            _ => None,
-        }
-    }
-
-    fn foreign_type(
-        &self,
-        _: FunctionKind,
-        name: &str,
-        _: &[(SqlType, Option<Scalar>)],
-    ) -> Result<SqlType> {
-        Ok(if matches!(name, "range" | "&") { SqlType::Int } else { SqlType::Float })
+    fn evaluates_rows_once(&self) -> bool {
+        self.0 == Mode::OneOff
     }
 }
 

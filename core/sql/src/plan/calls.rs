@@ -1,9 +1,9 @@
 //! The calls that are not built-in scalar functions.
 
-use super::{ColumnId, arguments};
-use crate::{Position, SqlType};
+use super::ColumnId;
+use crate::Position;
 pub use wellhead_expr::expr::modifiers::SortKey;
-use wellhead_expr::expr::{Expr, Scalar, Signature};
+use wellhead_expr::expr::{Expr, Scalar};
 
 #[derive(Clone, Debug)]
 pub struct Aggregate {
@@ -15,16 +15,14 @@ pub struct Aggregate {
 /// A call of an aggregate function. `topk` and `arg_max` are expressed by its clauses.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AggregateCall {
-    /// One of `aggregate::FUNCTIONS`, unless it is foreign.
+    /// One of `aggregate::FUNCTIONS`.
     pub function: String,
-    /// Only the one-off engine has it.
-    pub foreign: bool,
     /// Empty for `count(*)`. A percentile has the value, then the fraction.
     pub args: Vec<Expr>,
     /// False for `count_distinct`, `sum_distinct` and `mean_distinct`.
     pub distinct: bool,
     pub filter: Option<Expr>,
-    /// Empty where the order cannot matter. For a foreign function it includes WITHIN GROUP.
+    /// Empty where the order cannot matter.
     pub order_by: Vec<SortKey>,
     pub limit: Option<u32>,
     pub ignore_nulls: bool,
@@ -99,41 +97,4 @@ pub struct UnnestCall {
     /// It may read the element of an earlier call.
     pub list: Expr,
     pub position: Position,
-}
-
-/// A call of a scalar or table function that only the one-off engine has. An operator is named by
-/// its symbol.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ForeignCall {
-    pub name: String,
-    pub args: Vec<(Expr, SqlType)>,
-    pub returns: SqlType,
-}
-
-/// Separates the name and the logical types in the signature of a foreign call.
-const SEPARATOR: &str = "\u{1f}";
-
-impl ForeignCall {
-    /// The call as that of a user-defined function, so that it has a type and is never folded.
-    pub fn into_expr(self) -> Expr {
-        let (values, types): (Vec<Expr>, Vec<SqlType>) = self.args.into_iter().unzip();
-        let mut name = vec![self.name, self.returns.to_string()];
-        name.extend(types.iter().map(SqlType::to_string));
-        let physical: Vec<_> = types.iter().map(SqlType::physical).collect();
-        let signature = Signature::new(&name.join(SEPARATOR), &physical, self.returns.physical());
-        signature.call(values).expect("each argument has a type")
-    }
-
-    /// The inverse of [`Self::into_expr`].
-    pub fn of(e: &Expr) -> Option<ForeignCall> {
-        let [Expr::Lit(Scalar::String(name)), _, typed @ ..] = arguments(e, "user_function")?
-        else {
-            return None;
-        };
-        let (name, types) = name.split_once(SEPARATOR)?;
-        let mut types = types.split(SEPARATOR).map(|t| SqlType::parse(t).unwrap_or(SqlType::Null));
-        let returns = types.next()?;
-        let args = typed.iter().skip(1).step_by(2).cloned().zip(types).collect();
-        Some(ForeignCall { name: name.to_owned(), args, returns })
-    }
 }

@@ -1,12 +1,11 @@
 //! A plan as indented text, with one line per clause. A column is its name and id: `price#3`.
 
 use super::{
-    AggregateCall, Body, BoundQuery, ColumnId, Columns, Distinct, ForeignCall, FromItem, GroupBy,
-    Join, Located, Query, Select, SortKey, Source, SubqueryKind, WindowCall, WindowFunction,
-    rewrite,
+    AggregateCall, Body, BoundQuery, ColumnId, Columns, Distinct, FromItem, GroupBy, Join, Located,
+    Query, Select, SortKey, Source, SubqueryKind, WindowCall, WindowFunction, rewrite,
 };
 use std::fmt::{self, Debug};
-use wellhead_expr::expr::{Expr, call, col};
+use wellhead_expr::expr::{Expr, col};
 
 impl fmt::Display for BoundQuery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -102,7 +101,6 @@ impl Printer<'_> {
             Source::Query(_) => "query".to_owned(),
             Source::Definition { name, .. } => format!("definition of {name}"),
             Source::Unnest { lists, .. } => format!("unnest({})", self.list(lists)),
-            Source::Function(call) => self.expr(&call.clone().into_expr()),
             Source::WorkTable(number) => format!("work table {number}"),
         };
         self.line(keyword, &format!("{source} ({})", self.ids(&item.columns)));
@@ -204,15 +202,11 @@ impl Printer<'_> {
 
     fn expr(&self, e: &Expr) -> String {
         // The marks identify the quotes around a column.
-        self.marked(e.clone()).to_string().replace("\"\0", "").replace("\0\"", "")
-    }
-
-    fn marked(&self, mut e: Expr) -> Expr {
-        rewrite(&mut e, &mut |part| match ForeignCall::of(part) {
-            Some(f) => Some(call(f.name, f.args.into_iter().map(|(arg, _)| self.marked(arg)))),
-            None => ColumnId::of(part).map(|id| col(format!("\0{}{id}\0", self.columns[id].name))),
+        let mut marked = e.clone();
+        rewrite(&mut marked, &mut |part| {
+            ColumnId::of(part).map(|id| col(format!("\0{}{id}\0", self.columns[id].name)))
         });
-        e
+        marked.to_string().replace("\"\0", "").replace("\0\"", "")
     }
 }
 

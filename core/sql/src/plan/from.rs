@@ -1,6 +1,6 @@
 //! The items of FROM, and their joins.
 
-use super::{ColumnId, ForeignCall, Query};
+use super::{ColumnId, Query};
 use crate::Position;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
@@ -50,8 +50,6 @@ pub enum Source {
         /// If not empty: the members of the only list's struct, each a column in its place.
         members: Vec<String>,
     },
-    /// A table function with one column, such as `range(10)`.
-    Function(ForeignCall),
     /// The rows that the last step of a recursive query added.
     WorkTable(usize),
 }

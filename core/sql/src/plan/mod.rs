@@ -15,8 +15,8 @@ mod scalars;
 mod visit;
 
 pub use calls::{
-    Aggregate, AggregateCall, ForeignCall, Frame, FrameBound, FrameUnits, SortKey, UnnestCall,
-    WindowCall, WindowFunction,
+    Aggregate, AggregateCall, Frame, FrameBound, FrameUnits, SortKey, UnnestCall, WindowCall,
+    WindowFunction,
 };
 pub use columns::{Column, ColumnId, Columns};
 pub use from::{
@@ -27,7 +27,7 @@ pub use query::{
     SetOperation, SetOperator, Subquery, SubqueryKind, TimeWindow, WINDOW_MS_MAX,
     WINDOWS_PER_ROW_MAX,
 };
-pub use scalars::{arguments, conjunction, conjuncts, reads_clock, rewrite};
+pub use scalars::{arguments, conjunction, conjuncts, is_volatile, reads_clock, rewrite};
 
 use crate::Position;
 

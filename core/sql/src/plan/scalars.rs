@@ -2,6 +2,8 @@
 
 use wellhead_expr::expr::{Expr, call};
 
+const VOLATILE: [&str; 2] = ["_pg_random", "_pg_random_uuid"];
+
 /// The arguments, if `e` is a call of `function`.
 pub fn arguments<'a>(e: &'a Expr, function: &str) -> Option<&'a [Expr]> {
     match e {
@@ -34,6 +36,13 @@ pub fn rewrite(e: &mut Expr, replace: &mut dyn FnMut(&Expr) -> Option<Expr>) {
             parts.chain(otherwise.as_deref_mut()).for_each(|part| rewrite(part, replace));
         }
     }
+}
+
+/// Whether it has a call such as `random()`, which gives another value each time.
+pub fn is_volatile(e: &Expr) -> bool {
+    let mut found = false;
+    e.walk(&mut |part| found |= VOLATILE.iter().any(|name| arguments(part, name).is_some()));
+    found
 }
 
 pub fn reads_clock(e: &Expr) -> bool {

@@ -87,7 +87,6 @@ impl FromItem {
         match &mut self.source {
             Source::Scan(scan) => scan.as_of.iter_mut().collect(),
             Source::Unnest { lists, .. } => lists.iter_mut().collect(),
-            Source::Function(call) => call.args.iter_mut().map(|(e, _)| e).collect(),
             _ => Vec::new(),
         }
     }

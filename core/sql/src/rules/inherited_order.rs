@@ -87,7 +87,7 @@ fn unordered_calls(select: &mut Select) -> Vec<&mut Vec<SortKey>> {
 fn follows_input(call: &AggregateCall) -> bool {
     matches!(family(&call.function), "first" | "last" | "collect" | "string_agg")
         && call.order_by.is_empty()
-        && !(call.foreign || call.distinct || call.function.ends_with("_by_offset"))
+        && !(call.distinct || call.function.ends_with("_by_offset"))
 }
 
 fn window_follows_input(call: &WindowCall) -> bool {

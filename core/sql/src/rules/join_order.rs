@@ -63,7 +63,7 @@ fn commutes(join: &Join) -> bool {
         join,
         Join { nearest: None, within: None, grace_ms: None, ttl_ms: None, as_of: None, .. }
     ) && join.kind == JoinKind::Inner
-        && !matches!(join.right.source, Source::Unnest { .. } | Source::Function(_))
+        && !matches!(join.right.source, Source::Unnest { .. })
         && join.on.iter().all(is_movable)
 }
 

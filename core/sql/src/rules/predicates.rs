@@ -1,7 +1,7 @@
 //! Normalizes conditions, so that their conjuncts show join keys and subqueries. Every step is an
 //! equivalence in three-valued logic.
 
-use crate::plan::{ColumnId, ForeignCall, Select, arguments, conjunction, conjuncts};
+use crate::plan::{ColumnId, Select, arguments, conjunction, conjuncts, is_volatile};
 use wellhead_expr::expr::{Expr, PROCTIME, call, lit};
 
 pub(super) fn normalize_block(select: &mut Select) {
@@ -51,12 +51,12 @@ fn is_same(a: &Expr, b: &Expr) -> bool {
 }
 
 /// Whether its value is the same wherever its columns are available. That excludes the metadata of
-/// a joined row, foreign functions, which may be volatile, and the time at which a row arrives. A
-/// call of the clock with an argument is the time of the whole result.
+/// a joined row, volatile functions, and the time at which a row arrives. A call of the clock
+/// with an argument is the time of the whole result.
 pub fn is_movable(e: &Expr) -> bool {
     let mut movable = e.columns().iter().all(|name| ColumnId::parse(name).is_some());
-    e.walk(&mut |e| movable &= arguments(e, PROCTIME) != Some(&[]) && ForeignCall::of(e).is_none());
-    movable
+    e.walk(&mut |e| movable &= arguments(e, PROCTIME) != Some(&[]));
+    movable && !is_volatile(e)
 }
 
 /// The operands of IS NOT DISTINCT FROM.

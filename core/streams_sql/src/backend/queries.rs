@@ -170,7 +170,6 @@ impl<'a> QueryPlanner<'a> {
                 .query(query, cx)
                 .map_err(|e| wellhead_sql::in_definition(name, *is_view, &e))?,
             Source::Unnest { lists, .. } => return Ok(Input::Lists(lists.clone())),
-            Source::Function(call) => return Err(one_off_only(&call.name)),
             Source::WorkTable(_) => return Err(one_off_only("WITH RECURSIVE")),
         };
 

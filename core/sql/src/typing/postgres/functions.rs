@@ -175,8 +175,7 @@ impl Postgres {
     }
 }
 
-/// The operators and functions that DataFusion has with PostgreSQL's meaning, and the engine
-/// lacks. A classic view gets these where it cannot have DataFusion's.
+/// The operators and functions that the engine's typing lacks, and takes from PostgreSQL's.
 pub fn is_borrowed(name: &str) -> bool {
     ["~*", "!~*", "&", "|", "<<", ">>", "@>", "<@", "&&", "regexp_match"].contains(&name)
 }

@@ -1,9 +1,14 @@
 //! Numbers and booleans.
 
-use super::{Function, INVALID, Missing::Cast, NULL, function};
+use super::{Function, INVALID, Kernel, Missing::Cast, NULL, function};
+use crate::Type;
+use crate::expr::functions::row;
+use crate::expr::typed::BoundCall;
 use crate::postgres::{number_template, text};
+use arrow_array::Float64Array;
 use std::hash::{BuildHasher, RandomState};
-use wellhead_base::env::{Clock, SystemClock};
+use std::sync::Arc;
+use wellhead_base::env::{Clock, Rng, SystemClock};
 
 pub(super) const TABLE: &[Function] = &[
     function!("_pg_int"(Text), Cast("integer"), |r| r.text(0).trim().parse::<i64>().ok()),
@@ -45,7 +50,7 @@ pub(super) const TABLE: &[Function] = &[
         let is_valid = count > 0 && (high - low).is_normal() && !x.is_nan();
         is_valid.then(|| (bucket.clamp(-1.0, count as f64) as i64).saturating_add(1))
     }),
-    volatile(function!("_pg_random"(), NULL, |_| Some((random() >> 11) as f64 / 2f64.powi(53)))),
+    volatile(row("_pg_random", &[], (0, 0), "_pg_random", |_| Ok(uniform()))),
     volatile(function!("_pg_random_uuid"(), NULL, |_| {
         let bits = u128::from(random()) << 64 | u128::from(random());
         let version_4 = bits & !(0xf << 76 | 0x3 << 62) | 0x4 << 76 | 0x2 << 62;
@@ -55,6 +60,16 @@ pub(super) const TABLE: &[Function] = &[
 
 const fn volatile(function: Function) -> Function {
     Function { deterministic: false, ..function }
+}
+
+/// Floats from 0 to below 1. Each batch has its own seed.
+fn uniform() -> BoundCall {
+    let kernel: Kernel = Arc::new(|_, rows| {
+        let mut rng = Rng::seeded(random());
+        let values = (0..rows).map(|_| (rng.next_u64() >> 11) as f64 / 2f64.powi(53));
+        Ok(Arc::new(Float64Array::from_iter_values(values)))
+    });
+    BoundCall::Kernel(Type::Float, kernel)
 }
 
 /// Each `RandomState` has new keys, which derive from the system's entropy. A forked child would
