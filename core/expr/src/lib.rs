@@ -18,6 +18,7 @@ pub mod limits;
 #[doc(hidden)]
 pub mod logical;
 #[doc(hidden)]
+pub mod notice;
 pub mod postgres;
 mod spelling;
 #[doc(hidden)]

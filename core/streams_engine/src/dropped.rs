@@ -4,7 +4,6 @@
 //! The engine, queries and file readers add to it; the command and the bindings display it. An
 //! update scans a few entries once per batch, and each example is formatted only once.
 
-use crate::compat::dropped::{EXPRESSION, SINK};
 pub(crate) use crate::plan::format_duration;
 use serde::ser::{Serialize, SerializeStruct, Serializer};
 use std::fmt;
@@ -30,12 +29,9 @@ pub enum DropReason {
     Skipped,
 }
 impl DropReason {
-    /// The standard name of [`DropReason::Aside`]. It can be used in patterns.
-    pub const LATE_OUTPUT: DropReason = DropReason::Aside;
-
     /// Whether the application receives such records in a side output, so that they are not lost.
     pub fn has_side_output(self) -> bool {
-        matches!(self, DropReason::DeadLetter | DropReason::LATE_OUTPUT)
+        matches!(self, DropReason::DeadLetter | DropReason::Aside)
     }
 }
 
@@ -62,6 +58,7 @@ pub struct Entry {
     pub source: String,
     pub count: u64,
     pub first: Example,
+    kind: DropKind,
 }
 
 /// What the example of an entry is.
@@ -78,19 +75,10 @@ pub(crate) enum DropKind {
 }
 
 /// A report of dropped records. Its JSON form is the list of entries.
-#[derive(Clone, Debug, Default, Eq, serde::Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 #[serde(transparent)]
 pub struct DroppedRecords {
     entries: Vec<Entry>,
-    /// One for each entry. They are separate because `entries` returns a slice.
-    #[serde(skip)]
-    kinds: Vec<DropKind>,
-}
-
-impl PartialEq for DroppedRecords {
-    fn eq(&self, other: &DroppedRecords) -> bool {
-        self.entries == other.entries
-    }
 }
 
 impl DroppedRecords {
@@ -119,8 +107,13 @@ impl DroppedRecords {
         match self.entries.iter_mut().find(|e| e.fate == fate && e.source == source) {
             Some(e) => e.count += count,
             None => {
-                self.entries.push(Entry { fate, source: source.to_owned(), count, first: first() });
-                self.kinds.push(kind);
+                self.entries.push(Entry {
+                    fate,
+                    source: source.to_owned(),
+                    count,
+                    first: first(),
+                    kind,
+                });
             }
         }
     }
@@ -129,14 +122,14 @@ impl DroppedRecords {
     pub fn add_failure(&mut self, Failure { kind, count, example, .. }: &Failure) {
         let first =
             || Example { reason: format!("{example}; {}", kind.advice()), ..Example::default() };
-        let source = format!("{EXPRESSION}{}", kind.name());
+        let source = format!("expression: {}", kind.name());
         self.add_kind(DropKind::Value(*kind), DropReason::Skipped, &source, *count, first);
     }
 
     /// Counts a row that a sink does not accept.
     pub(crate) fn add_unwritable(&mut self, topic: &str, reason: &dyn fmt::Display) {
         let first = || Example { reason: reason.to_string(), ..Example::default() };
-        self.add_kind(DropKind::Output, DropReason::Skipped, &format!("{SINK}{topic}"), 1, first);
+        self.add_kind(DropKind::Output, DropReason::Skipped, &format!("sink: {topic}"), 1, first);
     }
 
     /// Takes back one record of a source that could not be read or computed.
@@ -150,32 +143,26 @@ impl DroppedRecords {
         entry.count -= 1;
         if entry.count == 0 {
             self.entries.remove(at);
-            self.kinds.remove(at);
         }
-    }
-
-    fn with_kinds(&self) -> impl Iterator<Item = (&Entry, DropKind)> {
-        self.entries.iter().zip(self.kinds.iter().copied())
     }
 
     /// The first entry of records that were late, or whose example has no valid event time.
     #[doc(hidden)]
     pub fn dropped_by_time(&self) -> Option<&Entry> {
-        let mut all = self.with_kinds();
-        Some(all.find(|(e, kind)| e.fate == DropReason::Late || *kind == DropKind::InvalidTime)?.0)
+        self.entries.iter().find(|e| e.fate == DropReason::Late || e.kind == DropKind::InvalidTime)
     }
 
     /// The entry of the scalar subqueries that had several rows.
     #[doc(hidden)]
     pub fn cardinality_violation(&self) -> Option<&Entry> {
         let wanted = DropKind::Value(FailureKind::Cardinality);
-        self.with_kinds().find(|(_, kind)| *kind == wanted).map(|(entry, _)| entry)
+        self.entries.iter().find(|entry| entry.kind == wanted)
     }
 
     /// The message of a statement that fails with the first value that could not be computed.
     #[doc(hidden)]
     pub fn failure(&self) -> Option<String> {
-        self.with_kinds().find_map(|(entry, kind)| match kind {
+        self.entries.iter().find_map(|entry| match entry.kind {
             DropKind::Value(kind) => Some(format!("{}: {}", kind.name(), entry.first.reason)),
             _ => None,
         })
@@ -183,8 +170,8 @@ impl DroppedRecords {
 
     /// Adds the counts of another report. Existing examples are kept.
     pub fn merge(&mut self, other: &DroppedRecords) {
-        for (e, kind) in other.with_kinds() {
-            self.add_kind(kind, e.fate, &e.source, e.count, || e.first.clone());
+        for e in &other.entries {
+            self.add_kind(e.kind, e.fate, &e.source, e.count, || e.first.clone());
         }
     }
     /// The entries in order of first occurrence.
@@ -218,6 +205,30 @@ impl Serialize for Entry {
         s.serialize_field("first", &self.first)?;
         s.serialize_field("text", &self.to_string())?;
         s.end()
+    }
+}
+
+impl fmt::Display for Entry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Entry { fate, source, count, first, kind } = self;
+        let outcome = match fate {
+            DropReason::Unreadable => "dropped as invalid",
+            DropReason::DeadLetter => "sent to dead_letters()",
+            DropReason::Late => "dropped as late",
+            DropReason::PartlyLate => "late for some windows",
+            DropReason::Aside => "sent to late()",
+            DropReason::Skipped => "skipped",
+        };
+
+        match (kind, count) {
+            (DropKind::Value(failure), 1) => write!(f, "{} in 1 value", failure.name()),
+            (DropKind::Value(failure), n) => write!(f, "{} in {n} values", failure.name()),
+            (DropKind::Output, 1) => write!(f, "1 row became a dead letter"),
+            (DropKind::Output, n) => write!(f, "{n} rows became dead letters"),
+            (_, 1) => write!(f, "1 row of {source} was {outcome}"),
+            (_, n) => write!(f, "{n} rows of {source} were {outcome}"),
+        }?;
+        write!(f, "{}: {first}", if *count == 1 { "" } else { "; the first" })
     }
 }
 

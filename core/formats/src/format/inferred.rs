@@ -2,7 +2,6 @@
 //! schema wrong, so it fails the query unless the caller can keep it as a dead letter. In a
 //! source that is marked as having outliers, those are reported and their rows are kept.
 
-use super::compat::{SchemaOrigin, SourceFormat};
 use super::json::{self, JsonDecoder, Members};
 use super::{Decoded, Decoder, Format, InputCheck, SourceSchema, excerpt, strip_bom};
 use crate::topic_schema::{EXACT_INT_MAX, is_outlier};
@@ -17,12 +16,12 @@ const UNKNOWN_FIELDS_REPORTED_MAX: usize = 10;
 
 impl Format {
     /// Marks a source's value format as inferred or stored. Formats with a schema of their own
-    /// stay as they are.  
+    /// stay as they are.
     #[doc(hidden)]
     pub fn inferred(self) -> Format {
         match self {
             Format::Json | Format::Text | Format::Raw => {
-                SourceFormat { format: &self, origin: SchemaOrigin::Inferred }.encode()
+                Format::Inferred { of: Box::new(self), has_outliers: false }
             }
             other => other,
         }
@@ -30,7 +29,7 @@ impl Format {
 
     #[doc(hidden)]
     pub fn is_inferred(&self) -> bool {
-        SourceFormat::decode(self).origin != SchemaOrigin::Declared
+        matches!(self, Format::Inferred { .. })
     }
 
     /// Marks inferred JSON as having outliers.
@@ -39,7 +38,7 @@ impl Format {
         if self != Format::Json.inferred() {
             return self;
         }
-        SourceFormat { format: &Format::Json, origin: SchemaOrigin::InferredWithOutliers }.encode()
+        Format::Inferred { of: Box::new(Format::Json), has_outliers: true }
     }
 
     /// For a strict source, which must fail at an outlier.
@@ -49,13 +48,13 @@ impl Format {
     }
 
     pub(super) fn has_outliers(&self) -> bool {
-        SourceFormat::decode(self).origin == SchemaOrigin::InferredWithOutliers
+        matches!(self, Format::Inferred { has_outliers: true, .. })
     }
 
     /// The format without those marks.
     #[doc(hidden)]
     pub fn declared(&self) -> &Format {
-        SourceFormat::decode(self).format
+        if let Format::Inferred { of, .. } = self { of } else { self }
     }
 }
 
@@ -81,7 +80,7 @@ pub(super) fn json_decoder(
             if !is_outlier(value, &(&field.ty).into()) {
                 return false;
             }
-            check.report_outlier(&topic, &field.name, &|| describe_outlier(field, value));
+            check.report_outlier(&topic, field, &|| describe_outlier(field, value));
             true
         }));
     }
@@ -119,7 +118,7 @@ fn describe_outlier(field: &Field, value: &[u8]) -> String {
 /// Finds the records that do not fit.
 pub(super) struct MisfitGuard {
     topic: String,
-    is_json: bool,
+    format: Format,
     fields: Vec<Field>,
     /// The first misfit of a batch becomes `Decoded::stop`.
     pub stops: bool,
@@ -132,7 +131,7 @@ impl MisfitGuard {
     pub fn new(source: &SourceSchema, format: &Format, fields: &[Field]) -> Option<MisfitGuard> {
         source.format.is_inferred().then(|| MisfitGuard {
             topic: source.topic.clone(),
-            is_json: *format.declared() == Format::Json,
+            format: format.declared().clone(),
             fields: fields.to_vec(),
             stops: true,
             misfits: Vec::new(),
@@ -145,7 +144,7 @@ impl MisfitGuard {
         bad.extend(std::mem::take(&mut decoded.bad));
         self.misfits.clear();
         for (row, mut why) in bad {
-            if !json::is_malformed(&why) {
+            if !self.is_malformed(payloads[row]) {
                 let text = self.describe(payloads[row].unwrap_or_default(), &why);
                 if self.stops {
                     let stop = Some(Error::new(Code::BAD_MSG, text));
@@ -157,6 +156,12 @@ impl MisfitGuard {
             }
             decoded.bad.push((row, why));
         }
+    }
+
+    /// Whether it is JSON that no schema could read, not even one without columns.
+    fn is_malformed(&self, payload: Option<&[u8]>) -> bool {
+        let fails = |mut decoder: Box<dyn Decoder>| !decoder.decode(&[payload]).bad.is_empty();
+        self.format.is_json() && self.format.decoder(&[]).is_ok_and(fails)
     }
 
     fn describe(&self, record: &[u8], why: &str) -> String {
@@ -176,7 +181,11 @@ impl MisfitGuard {
         decoded: &Decoded,
     ) -> BTreeMap<usize, String> {
         let mut found = BTreeMap::new();
-        for (field, column) in self.fields.iter().zip(&decoded.columns).filter(|_| self.is_json) {
+        if self.format != Format::Json {
+            return found;
+        }
+
+        for (field, column) in self.fields.iter().zip(&decoded.columns) {
             let Some(floats) = column.as_primitive_opt::<Float64Type>() else { continue };
             let is_wide = |x: &f64| x.abs() >= EXACT_INT_MAX as f64;
             for (row, _) in floats.values().iter().enumerate().filter(|(_, x)| is_wide(x)) {

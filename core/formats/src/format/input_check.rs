@@ -21,6 +21,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Arc, Weak};
 use wellhead_expr::calendar;
+use wellhead_expr::notice::{Notice, NoticeKind};
 use wellhead_expr::types::{Field, Type, nearest};
 
 /// How many records a decoder parses a second time to look for columns that are always null.
@@ -59,10 +60,12 @@ enum CheckKind {
     Unknown,
     /// A table's key has digits beyond milliseconds. Nothing refutes it.
     Precision,
-    /// A value of another kind than its inferred column. Nothing refutes it.
+    /// A value of another kind than its inferred column, read as text. Nothing refutes it.
     Outlier,
     /// The records' keys are not the declared ones. Nothing refutes it.
     Key,
+    /// An outlier that is read as null.
+    LostOutlier,
 }
 
 /// The topic, column and kind of check.
@@ -120,6 +123,17 @@ impl InputCheck {
         self.0.lock().warnings.values().flatten().cloned().collect()
     }
 
+    /// Like `warnings`, with their kinds.
+    #[doc(hidden)]
+    pub fn notices(&self) -> Vec<Notice> {
+        let notice = |((.., check), text): (&FindingKey, &Option<String>)| {
+            let is_lost = *check == CheckKind::LostOutlier;
+            let kind = if is_lost { NoticeKind::LostValues } else { NoticeKind::Other };
+            Some(Notice { kind, text: text.clone()? })
+        };
+        self.0.lock().warnings.iter().filter_map(notice).collect()
+    }
+
     /// Like `warnings`, with those that were logged.
     #[doc(hidden)]
     pub fn all_warnings(&self) -> Vec<String> {
@@ -144,8 +158,10 @@ impl InputCheck {
     }
 
     /// Reports the first outlier of a column.
-    pub(super) fn report_outlier(&self, topic: &str, column: &str, text: &dyn Fn() -> String) {
-        self.report_first(topic, column, CheckKind::Outlier, text);
+    pub(super) fn report_outlier(&self, topic: &str, column: &Field, text: &dyn Fn() -> String) {
+        let is_kept = column.ty == Type::String;
+        let kind = if is_kept { CheckKind::Outlier } else { CheckKind::LostOutlier };
+        self.report_first(topic, &column.name, kind, text);
     }
 
     fn report_first(&self, topic: &str, column: &str, kind: CheckKind, text: &dyn Fn() -> String) {
@@ -304,7 +320,10 @@ impl Probe {
                 }
                 CheckKind::Unit => self.unit(watch, values),
                 CheckKind::Placeholder => placeholder(values),
-                CheckKind::Unknown | CheckKind::Outlier | CheckKind::Key => Evidence::None,
+                CheckKind::Unknown
+                | CheckKind::Outlier
+                | CheckKind::LostOutlier
+                | CheckKind::Key => Evidence::None,
                 CheckKind::Precision => match &texts {
                     Some(texts) => texts.get(watch.indices[0]).map_or(Evidence::None, precision),
                     None => return false,
@@ -322,7 +341,12 @@ impl Probe {
         let warnings = &mut self.check.0.lock().warnings;
         for (name, kind, warning) in findings {
             let open = self.open.iter().filter(|w| w.name == *name).map(|w| w.kind);
-            let mut kinds = open.chain([CheckKind::Unknown, CheckKind::Outlier, CheckKind::Key]);
+            let mut kinds = open.chain([
+                CheckKind::Unknown,
+                CheckKind::Outlier,
+                CheckKind::LostOutlier,
+                CheckKind::Key,
+            ]);
             if let Some(kind) = kinds.find(|k| *k as u8 == *kind) {
                 let key = (self.topic.clone(), name.clone(), kind);
                 let known = warnings.entry(key).or_insert_with(|| warning.clone());

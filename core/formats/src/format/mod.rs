@@ -10,7 +10,6 @@
 
 mod avro;
 mod cloud_events;
-mod compat;
 mod connect;
 mod csv;
 mod debezium;
@@ -110,6 +109,13 @@ pub enum Format {
     Debezium(Box<Format>),
     /// Another format whose numbers in these timestamp columns are not milliseconds.
     TimeUnits { of: Box<Format>, units: BTreeMap<String, TimeUnit> },
+    /// `Json`, `Text` or `Raw` in a source whose schema was inferred, or stored with its topic.
+    #[doc(hidden)]
+    Inferred {
+        of: Box<Format>,
+        /// Some JSON values have another type than their column.
+        has_outliers: bool,
+    },
 }
 
 /// A decoded batch: one column per field, and the index and reason of each unreadable row.
@@ -205,6 +211,7 @@ impl Format {
             Format::Debezium(inner) => {
                 Box::new(debezium::DebeziumDecoder::new(inner, fields, debezium::Mode::Changelog)?)
             }
+            Format::Inferred { of, .. } => of.decoder_with(fields, members)?,
             Format::TimeUnits { of: inner, units } => {
                 time_unit::decoder(inner, units, fields, |fields| {
                     inner.decoder_with(fields, members)
@@ -255,6 +262,7 @@ impl Format {
                 ));
             }
             Format::TimeUnits { of, units } => time_unit::encoder(of, units, fields)?,
+            Format::Inferred { of, .. } => of.encoder(fields)?,
         })
     }
     /// Declares the unit of the numbers in a timestamp column.
@@ -285,7 +293,7 @@ impl Format {
     pub(crate) fn without_time_units(&self) -> &Format {
         match self {
             Format::TimeUnits { of, .. } => of.without_time_units(),
-            other => other,
+            other => other.declared(),
         }
     }
     /// Whether the payloads are JSON, possibly behind a schema id.
@@ -293,7 +301,9 @@ impl Format {
         match self {
             Format::Json | Format::ConnectJson | Format::FramedJson { .. } => true,
             Format::Registered(r) => r.kind == Some(SchemaKind::Json),
-            Format::Debezium(of) | Format::TimeUnits { of, .. } => of.is_json(),
+            Format::Debezium(of) | Format::TimeUnits { of, .. } | Format::Inferred { of, .. } => {
+                of.is_json()
+            }
             _ => false,
         }
     }
@@ -370,7 +380,7 @@ impl Format {
             }
             Format::Registered(r) => r.fields(name)?,
             Format::Debezium(of) => of.avro_schema()?.and_then(|s| s.typed_fields(Some("after"))),
-            Format::TimeUnits { of, .. } => of.fields(name)?,
+            Format::TimeUnits { of, .. } | Format::Inferred { of, .. } => of.fields(name)?,
         })
     }
 }

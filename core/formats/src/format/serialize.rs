@@ -107,8 +107,29 @@ impl Serialize for Format {
             Format::Registered(r) => FormatRepr::Registered(r),
             Format::Debezium(of) => FormatRepr::Debezium(of),
             Format::TimeUnits { of, units } => FormatRepr::TimeUnits { of, units },
+            Format::Inferred { of, has_outliers } => {
+                let inner = if has_outliers { layer(layer(*of)) } else { layer(*of) };
+                FormatRepr::TimeUnits { of: Box::new(inner), units: BTreeMap::new() }
+            }
         };
         repr.serialize(s)
+    }
+}
+
+/// Plans store [`Format::Inferred`] as two layers of `time_units` without units, or three if it has
+/// outliers.
+fn layer(of: Format) -> Format {
+    Format::TimeUnits { of: Box::new(of), units: BTreeMap::new() }
+}
+
+/// What such a layer around a format means.
+fn of_layer(inner: Format) -> Format {
+    match inner {
+        Format::Inferred { of, .. } => Format::Inferred { of, has_outliers: true },
+        Format::TimeUnits { of, units } if units.is_empty() => {
+            Format::Inferred { of, has_outliers: false }
+        }
+        other => layer(other),
     }
 }
 
@@ -154,6 +175,7 @@ impl<'de> Deserialize<'de> for Format {
             }
             FormatRepr::Registered(r) => Format::Registered(r),
             FormatRepr::Debezium(of) => Format::Debezium(of),
+            FormatRepr::TimeUnits { of, units } if units.is_empty() => of_layer(*of),
             FormatRepr::TimeUnits { of, units } => Format::TimeUnits { of, units },
             FormatRepr::Protobuf { descriptors, message, framed: true, schema_id } => {
                 Format::FramedProtobuf { descriptors, message, schema_id }

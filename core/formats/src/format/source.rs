@@ -157,6 +157,7 @@ fn value_decoder(
 ) -> Result<Box<dyn Decoder>> {
     let is_stream = source.is_stream;
     let (of, mode) = match format {
+        Format::Inferred { of, .. } => return value_decoder(source, of, fields, members),
         Format::TimeUnits { of, units } => {
             time_unit::check(units, &source.fields)?;
             return time_unit::decoder(of, units, fields, |fields| {

@@ -199,3 +199,14 @@ fn a_format_refuses_columns_it_cannot_hold() {
         "column \"x\" is Utf8, but the encoder writes int"
     );
 }
+
+#[test]
+fn an_inferred_format_keeps_its_stored_form() {
+    let layer = |of| serde_json::json!({"time_units": {"of": of, "units": {}}});
+    let inferred = layer(layer("json".into()));
+    let with_outliers = (Format::Json.inferred().with_outliers(), layer(inferred.clone()));
+    for (format, stored) in [(Format::Json.inferred(), inferred), with_outliers] {
+        assert_eq!(serde_json::to_value(&format).unwrap(), stored);
+        assert_eq!(serde_json::from_value::<Format>(stored).unwrap(), format);
+    }
+}

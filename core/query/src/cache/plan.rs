@@ -19,7 +19,7 @@ use wellhead_streams::run::selection::has_key_index;
 
 /// Entries of other releases are never read. Within a release, increase the number when the file
 /// format or a decoder's output changes.
-const FORMAT: &str = concat!(env!("CARGO_PKG_VERSION"), " 5");
+const FORMAT: &str = concat!(env!("CARGO_PKG_VERSION"), " 6");
 /// Chunks end at multiples of this, so that appends and retention change only the outer ones.
 const CHUNK_OFFSETS: i64 = 32_768;
 /// The length of chunks that are fetched again and again: those at the growing end of a partition,

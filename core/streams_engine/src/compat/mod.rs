@@ -6,6 +6,5 @@
 //! - `Store::set_retained_since` allows for a shorter retention of closed windows.
 //! - `Checkpoint` has a default for each entry that a commit may lack.
 
-pub(crate) mod dropped;
 pub(crate) mod layouts;
 pub(crate) mod repartition;

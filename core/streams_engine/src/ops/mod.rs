@@ -126,7 +126,7 @@ impl Cx<'_> {
         let (plan, at) = self.at;
         let taken = plan.nodes.iter().any(|n| n.inputs.contains(&Edge { node: at, port: 1 }));
         self.record_late(
-            if taken { DropReason::LATE_OUTPUT } else { DropReason::Late },
+            if taken { DropReason::Aside } else { DropReason::Late },
             rows,
             stream_time,
             "its window was closed",

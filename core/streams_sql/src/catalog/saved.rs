@@ -9,7 +9,7 @@ use wellhead_base::{Error, Result};
 use wellhead_sql::parse::parse_stored;
 use wellhead_sql::syntax::Statement;
 
-/// What an object has beside its [`Entry`], which cannot gain fields.
+/// The stored fields of an object beside its [`Entry`].
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct EntryDetails {
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -98,14 +98,6 @@ impl FieldNames {
     }
 }
 
-/// Begins the reason for a record that no schema could read.
-const MALFORMED: &str = "not a JSON object";
-
-/// The released `Decoded::bad` has room only for the text of a reason.
-pub(super) fn is_malformed(reason: &str) -> bool {
-    reason.starts_with(MALFORMED)
-}
-
 type ShapeObserver = Box<dyn FnMut(&[u8]) + Send>;
 type OutlierFilter = Box<dyn Fn(&Field, &[u8]) -> bool + Send>;
 
@@ -188,7 +180,7 @@ impl JsonDecoder {
             let Some(bytes) = payloads[row] else { continue };
             self.scanned.fill(Span::NONE);
             if let Err(e) = scan_record(bytes, &self.names, &mut self.work, &mut self.scanned) {
-                bad.push((row, format!("{MALFORMED}: {e}")));
+                bad.push((row, format!("not a JSON object: {e}")));
                 continue;
             }
             if let Some(observer) = &mut self.on_new_shape {

@@ -240,7 +240,9 @@ pub fn matches_by_name(format: &Format) -> bool {
         Format::Json | Format::Avro { .. } | Format::Protobuf { .. } | Format::Registered(_) => {
             true
         }
-        Format::Debezium(of) | Format::TimeUnits { of, .. } => matches_by_name(of),
+        Format::Debezium(of) | Format::TimeUnits { of, .. } | Format::Inferred { of, .. } => {
+            matches_by_name(of)
+        }
         _ => false,
     }
 }
