@@ -40,7 +40,6 @@ def test_a_join_option_without_effect_is_refused(python):
 @pytest.mark.parametrize(
     "broker, client",
     [
-        ({"compression.gzip.level": 0, "compression.type": "gzip"}, {}),
         ({"process.roles": "controller"}, {}),
         ({"max.connections.per.ip": 0}, {}),
     ],

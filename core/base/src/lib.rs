@@ -6,8 +6,6 @@ pub mod bugs;
 pub mod build_info;
 pub mod cancellation;
 pub mod codes;
-#[doc(hidden)]
-mod compat;
 pub mod env;
 pub mod error;
 pub mod fnv;

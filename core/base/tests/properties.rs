@@ -170,11 +170,6 @@ fn kafka() -> (Vec<String>, Vec<Kafka>) {
     (probes.clone(), lines.skip(1).map(read).collect())
 }
 
-fn checked(p: &Property, value: &str) -> bool {
-    // A value with a warning is accepted only for programs of release 0.1.0.
-    p.check(value).is_ok() && p.warning(value).is_none()
-}
-
 /// We accept other letter cases and other spellings of true; Kafka rejects them.
 fn forgiven(kind: Kind, probe: &str) -> bool {
     match kind {
@@ -200,10 +195,10 @@ fn property_tables_accept_kafkas_values() {
         };
 
         let same = |p: &&String| {
-            checked(row.unwrap(), p) == k.taken.contains(p) || forgiven(row.unwrap().kind, p)
+            row.unwrap().check(p).is_ok() == k.taken.contains(p) || forgiven(row.unwrap().kind, p)
         };
         // Properties without effect are not checked against the others, so we may accept more.
-        let more = |probe: &&String| !p.has_effect && checked(p, probe);
+        let more = |probe: &&String| !p.has_effect && p.check(probe).is_ok();
         if is_group_limit(p) {
             assert_eq!(format!("Kind::{:?}", p.kind), kind(k), "{}", p.name);
         }

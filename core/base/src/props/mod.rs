@@ -87,14 +87,6 @@ impl Property {
 
     /// Checks `value` and returns its canonical text.
     pub fn check(&self, value: &str) -> Result<String> {
-        self.check_kind(value).or_else(|e| match self.tolerates(value) {
-            Some(_) if matches!(self.kind, Kind::IntOr(..)) => Ok("0".to_owned()),
-            Some(_) => Ok(list_items(value).collect::<Vec<_>>().join(",")),
-            None => Err(e),
-        })
-    }
-
-    pub(crate) fn check_kind(&self, value: &str) -> Result<String> {
         let bad = |want: &str| {
             Err(Error::invalid_arg(format!(
                 "Invalid value for configuration property \"{}\": {value} ({want})",

@@ -111,10 +111,7 @@ impl Config {
             }
 
             match known {
-                PropertyLookup::Row(p) if p.has_effect => {
-                    p.warning(value).inspect(|warning| tracing::warn!("{warning}"));
-                }
-                PropertyLookup::Row(p) if POLICIES.contains(&p.name) => {}
+                PropertyLookup::Row(p) if p.has_effect || POLICIES.contains(&p.name) => {}
                 PropertyLookup::Row(p) => drop(ineffective.insert(p.name.to_owned())),
                 PropertyLookup::Listener => {
                     overrides.add(name, value);

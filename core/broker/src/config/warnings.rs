@@ -32,7 +32,6 @@ pub fn config_warnings(records: &[Record]) -> Vec<String> {
             }
         };
 
-        warnings.extend(row.and_then(|p| p.warning(value)));
         if row.is_some_and(|p| !p.has_effect && p.default != value) {
             ineffective.entry(owner).or_default().insert(name);
         }

@@ -185,19 +185,18 @@ fn a_topics_settings_are_checked_and_unknown_ones_can_go() {
         .unwrap();
     assert_eq!(created.topics[0].error_code, 0);
     assert_eq!(c.alter(TOPIC, "t", "no.such.thing", None), DONE);
-    for (name, value) in
-        [("cleanup.policy", "detele"), ("compression.gzip.level", "10"), ("retention.ms", "-2")]
-    {
+    for (name, value) in [
+        ("cleanup.policy", "detele"),
+        ("compression.gzip.level", "10"),
+        ("compression.gzip.level", "0"),
+        ("leader.replication.throttled.replicas", "some"),
+        ("retention.ms", "-2"),
+    ] {
         let (code, message) = c.alter(TOPIC, "t", name, Some(value));
         assert!(code == Code::INVALID_CONFIG && message.contains(name), "{name}: {message}");
     }
-    // Release 0.1.0 accepted these, and the broker warns of them.
-    for (name, value) in [
-        ("retention.ms", "0"),
-        ("remote.storage.enable", "true"),
-        ("compression.gzip.level", "0"),
-        ("leader.replication.throttled.replicas", "some"),
-    ] {
+    // The broker accepts these with a warning.
+    for (name, value) in [("retention.ms", "0"), ("remote.storage.enable", "true")] {
         assert_eq!(c.alter(TOPIC, "t", name, Some(value)), DONE, "{name}");
     }
 }

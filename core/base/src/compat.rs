@@ -1,3 +1,0 @@
-//! Settings that an earlier release may have stored.
-
-pub(crate) mod properties;
