@@ -227,7 +227,7 @@ pub fn executed(
     Output { chunks, types, row_count, message, warnings, .. }: Output,
 ) -> Result<Executed> {
     let rows = Chunk::concat(&chunks)?.map(|chunk| Rows { chunk, types });
-    Ok((rows, row_count, message, warnings))
+    Ok((rows, row_count, message, wellhead_session::Notice::lines(&warnings)))
 }
 
 /// Rows with physical values.

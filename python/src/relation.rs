@@ -8,7 +8,7 @@ use wellhead::pipelines::Client;
 use wellhead::streams::Format;
 use wellhead::streams::topic_schema::TopicSchema;
 use wellhead_base::Result;
-use wellhead_session::{Namespace, Relation, parse_script};
+use wellhead_session::{Namespace, Notice, Relation, parse_script};
 
 /// The relation as JSON, or None if nothing has that name; and the warnings for its reader.
 pub fn resolve(names: &Namespace, quoted_name: &str) -> Result<(Option<String>, Vec<String>)> {
@@ -16,7 +16,7 @@ pub fn resolve(names: &Namespace, quoted_name: &str) -> Result<(Option<String>, 
     let scope = names.resolve(&script[0].statement, &|_| false)?;
     let (Some(Relation { name, schema, .. }), []) = (scope.relations.first(), &scope.missing[..])
     else {
-        return Ok((None, scope.warnings));
+        return Ok((None, Notice::lines(&scope.warnings)));
     };
 
     let stored = schema.iter().flat_map(TopicSchema::columns);
@@ -30,7 +30,7 @@ pub fn resolve(names: &Namespace, quoted_name: &str) -> Result<(Option<String>, 
         "zones": stored.filter_map(|column| Some((column.name, column.zone?))).collect::<Value>(),
         "pandas": schema.as_ref().and_then(TopicSchema::pandas_metadata),
     });
-    Ok((Some(described.to_string()), scope.warnings))
+    Ok((Some(described.to_string()), Notice::lines(&scope.warnings)))
 }
 
 /// Says if a stored query that feeds the topic is stopped or behind.
@@ -44,5 +44,5 @@ pub fn _read_warnings(
     let timeout = seconds(Some(timeout));
     let work = move || Client::new(&properties).map(|c| c.read_warnings(&[topic].into(), timeout));
     // The scan reports invalid properties.
-    Ok(wait::run_with_stack(py, STACK_BYTES, work)?.unwrap_or_default())
+    Ok(Notice::lines(&wait::run_with_stack(py, STACK_BYTES, work)?.unwrap_or_default()))
 }

@@ -145,6 +145,15 @@ class Cluster:
             node.start(self.binary, "--join", self.nodes[0].address)
         self.settle()
 
+    def formats(self) -> set[str]:
+        texts = [(node.data / "meta.properties").read_text() for node in self.nodes]
+        return {text.partition("wellhead.format=")[2].split()[0] for text in texts}
+
+    def finalize(self) -> None:
+        """Finalizes the upgrade of a cluster with stored queries, and waits for all its nodes."""
+        kit.run(kit.WELLHEAD, "cluster", "finalize", "-b", self.address)
+        until("all directories have format 8", lambda: self.formats() == {"8"})
+
     def settle(self) -> None:
         """Waits until those that run are ready, all vote, and each has all that it should have."""
         for node in self.running:

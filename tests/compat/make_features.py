@@ -150,8 +150,11 @@ def start(folder: Path, graceful: bool = False) -> Iterator[Deployment]:
     is_cluster = folder.name == "cluster"
     servers: Any = Cluster(WELLHEAD, data, *properties) if is_cluster else Server(data, *properties)
     try:
-        if is_cluster:
-            servers.found() if is_new else servers.open()
+        if is_cluster and is_new:
+            servers.found()
+        elif is_cluster:
+            servers.open()
+            servers.finalize()
         yield Deployment(folder, servers.address)
         if graceful:
             servers.stop()

@@ -1,4 +1,4 @@
-"""Transactions, stored queries, tables and pipelines outlast an upgrade and its rollback."""
+"""Stored queries, tables and pipelines outlast an upgrade, in which SQL pauses, and its rollback."""
 
 import json
 from decimal import Decimal
@@ -8,7 +8,7 @@ import pytest
 import wellhead
 
 from cluster import Cluster, Node, until
-from kit import PROGRAMS, WELLHEAD
+from kit import PROGRAMS, WELLHEAD, run
 from make_features import PROPERTIES, Deployment
 from make_topics import create
 from test_features import assert_eventually
@@ -19,53 +19,65 @@ pytestmark = pytest.mark.upgrade
 
 
 @pytest.mark.parametrize("version", RELEASES)
-def test_a_stored_query_sums_the_committed_records_at_each_step(
+def test_a_view_continues_after_a_rollback_and_after_finalizing(
     version: str, tmp_path: Path
 ) -> None:
-    with Cluster(released(version), tmp_path, *PROPERTIES) as c:
+    old = released(version)
+    with Cluster(old, tmp_path, *PROPERTIES) as c:
         c.found()
         create(c.address, "ledger")
         d = Deployment(tmp_path, c.address)
-        d.sql("""CREATE STREAM ledger (item text, n bigint);
-            CREATE MATERIALIZED VIEW totals AS
-              SELECT item, sum(n) AS n FROM ledger GROUP BY item""")
+        script = """CREATE STREAM ledger (item text, n bigint);
+            CREATE MATERIALIZED VIEW totals AS SELECT item, sum(n) AS n FROM ledger GROUP BY item"""
+        run(old, "shell", "-b", c.address, "-c", script)
 
-        def write_and_expect(total: int) -> None:
+        def write() -> None:
             d.transaction("writer", '{"item": "tea", "n": 100}').abort_transaction(PATIENCE_S)
             d.transaction("writer", '{"item": "tea", "n": 1}').commit_transaction(PATIENCE_S)
+
+        def expect(total: int) -> None:
             assert_eventually(
                 lambda: [json.loads(v)["n"] for v in d.values("totals")[-1:]], [total]
             )
 
-        write_and_expect(1)
-        for node in c.nodes:
-            node.end()
-            node.start(WELLHEAD)
-            c.settle()
-            write_and_expect(1 + node.number)
-        d.sql("""CREATE MATERIALIZED VIEW counts AS
-            SELECT item, count(*) AS n FROM ledger GROUP BY item""")
-        for node in c.nodes:
-            node.end()
-        for node in c.nodes:
-            node.start(released(version))
-        c.settle()
-        write_and_expect(5)
-        assert_eventually(lambda: [json.loads(v)["n"] for v in d.values("counts")[-1:]], [5])
+        def roll(binary: Path) -> None:
+            for node in c.nodes:
+                restart(node, binary)
+                c.settle()
+                write()
+
+        write()
+        expect(1)
+        roll(WELLHEAD)
+        assert c.formats() == {"4"}
+        roll(old)
+        expect(7)
+
+        roll(WELLHEAD)
+        with (
+            wellhead.connect(c.address) as db,
+            pytest.raises(wellhead.dbapi.Error, match="wellhead cluster finalize"),
+        ):
+            db.execute("SELECT n FROM totals")
+        c.finalize()
+        expect(10)
+        with pytest.raises(AssertionError, match=r"client of Wellhead 0\.6 or later"):
+            run(old, "shell", "-b", c.address, "-c", "SHOW TABLES")
 
 
 @pytest.mark.parametrize("version", RELEASES)
-def test_tables_and_pipelines_work_at_each_step_and_back(version: str, tmp_path: Path) -> None:
-    with Cluster(released(version), tmp_path, *PROPERTIES) as c:
+def test_tables_and_pipelines_continue_after_finalizing(version: str, tmp_path: Path) -> None:
+    old = released(version)
+    with Cluster(old, tmp_path, *PROPERTIES) as c:
         c.found()
-        with wellhead.connect(c.address) as db:
-            db.execute((PROGRAMS / "connections.sql").read_text())
-            db.execute("INSERT INTO prices VALUES ('tea', 1)")
-
-        steps = [(node, binary) for binary in (WELLHEAD, released(version)) for node in c.nodes]
-        for step, (node, binary) in enumerate(steps, 1):
-            restart(node, binary)
+        script = (PROGRAMS / "connections.sql").read_text()
+        run(old, "shell", "-b", c.address, "-c", script + "INSERT INTO prices VALUES ('tea', 1)")
+        for node in c.nodes:
+            restart(node, WELLHEAD)
             c.settle()
+        c.finalize()
+
+        for step, node in enumerate(c.nodes, 1):
             with wellhead.connect(node.address) as db:
                 db.execute("UPDATE prices SET price = price + 1 WHERE item = 'tea'")
                 db.execute("INSERT INTO orders VALUES ('tea', 1, '9000-01-01')")

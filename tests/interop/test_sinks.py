@@ -555,18 +555,12 @@ def test_a_folder_opens_by_its_name(s: Setup) -> None:
     s.expect_status("opened_folder", "waiting", "another partition_by")
 
 
-def test_options_restore_the_types_and_the_start_of_release_3(s: Setup) -> None:
-    s.sql("CREATE STREAM naive (at timestamptz(3)) WITH (partitions = 1, from = 'latest')")
-    s.produce_rows("naive", {"at": 0})
-    for path, option, zone in [("naive", ", layout = '0.3'", None), ("zoned", "", timezone.utc)]:
-        s.sinks("naive", "folder", options=f", from = 'earliest', path = '{path}'{option}")
-        epoch = datetime(1970, 1, 1, tzinfo=zone)
-        eventually(lambda: [row["at"] for row in s.rows("folder", path)], [epoch])
-
-    s.sinks("naive", "folder", options=", path = 'zoned', layout = '0.3'")
-    s.expect_status("naive_folder", "waiting", "another layout")
-    with pytest.raises(AssertionError, match="layout must be '0.3'"):
-        s.sinks("naive", "folder", options=", layout = 'old'")
+def test_a_sink_can_start_earlier_than_its_source(s: Setup) -> None:
+    s.sql("CREATE STREAM late (at timestamptz(3)) WITH (partitions = 1, from = 'latest')")
+    s.produce_rows("late", {"at": 0})
+    s.sinks("late", "folder", options=", from = 'earliest'")
+    epoch = datetime(1970, 1, 1, tzinfo=timezone.utc)
+    eventually(lambda: [row["at"] for row in s.rows("folder", "late")], [epoch])
 
 
 def test_a_versioned_bucket_keeps_each_file_once(s: Setup) -> None:

@@ -213,9 +213,9 @@ type Rejection = (
 const REJECTIONS: &[Rejection] = &[
     (
         "a later format",
-        |a, _| set_property(a, "wellhead.format", Some("7")),
+        |a, _| set_property(a, "wellhead.format", Some("9")),
         &[],
-        &["format \"7\"", "supports formats up to 6", "or a later one"],
+        &["format \"9\"", "supports formats up to 8", "or a later one"],
     ),
     ("no format", |a, _| set_property(a, "wellhead.format", Some("x")), &[], &["format \"x\""]),
     (

@@ -1,5 +1,6 @@
 //! The error type of all public APIs. Crates convert their internal errors to it at their boundary.
 
+use crate::SqlState;
 use crate::codes::Code;
 use std::fmt;
 use std::sync::Arc;
@@ -15,6 +16,7 @@ pub struct Error {
     pub fatal: bool,
     recovery: Recovery,
     cause: Option<Cause>,
+    state: Option<SqlState>,
     /// The message names a position in SQL text.
     has_position: bool,
     /// The message begins with a node of a plan.
@@ -100,6 +102,7 @@ impl Error {
             fatal: false,
             recovery: Recovery::ByCode,
             cause: None,
+            state: None,
             has_position: false,
             names_plan_node: false,
             location: None,
@@ -118,6 +121,55 @@ impl Error {
     /// An invalid argument or configuration.
     pub fn invalid_arg(message: impl Into<String>) -> Self {
         Self::new(Code::INVALID_ARG, message)
+    }
+    /// An error in a SQL statement or in its values.
+    #[doc(hidden)]
+    pub fn sql(state: SqlState, message: impl Into<String>) -> Self {
+        Self::invalid_arg(message).with_state(state)
+    }
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_state(self, state: SqlState) -> Self {
+        Self { state: Some(state), ..self }
+    }
+    /// Sets the SQLSTATE, unless it has one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn or_state(self, state: SqlState) -> Self {
+        Self { state: self.state.or(Some(state)), ..self }
+    }
+    /// The SQLSTATE of an error that a statement has returned.
+    pub fn sql_state(&self) -> SqlState {
+        self.state.unwrap_or(match (self.code, self.cause) {
+            (_, Some(Cause::OverBudget(Budget::Disk))) => SqlState::DiskFull,
+            (_, Some(Cause::OverBudget(_))) => SqlState::OutOfMemory,
+            (_, Some(Cause::UnknownFunction | Cause::InvalidArguments)) => {
+                SqlState::UndefinedFunction
+            }
+            (_, Some(Cause::AmbiguousColumn)) => SqlState::AmbiguousColumn,
+            (Code::BAD_MSG, _) => SqlState::DataException,
+            (Code::INTR, _) => SqlState::QueryCanceled,
+            (Code::VERSION_CONFLICT, _) => SqlState::SerializationFailure,
+            (Code::APPEND_OUTCOME_UNKNOWN, _) => SqlState::StatementCompletionUnknown,
+            (Code::STATE, _) => SqlState::ObjectNotInPrerequisiteState,
+            (Code::UNKNOWN_TOPIC_OR_PARTITION | Code::UNKNOWN_TOPIC, _) => SqlState::UndefinedTable,
+            (
+                Code::TOPIC_AUTHORIZATION_FAILED
+                | Code::CLUSTER_AUTHORIZATION_FAILED
+                | Code::GROUP_AUTHORIZATION_FAILED
+                | Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+                _,
+            ) => SqlState::InsufficientPrivilege,
+            (Code::TIMED_OUT | Code::TRANSPORT | Code::BROKER_NOT_AVAILABLE, _) => {
+                SqlState::SystemError
+            }
+            (Code::NOT_IMPLEMENTED | Code::UNSUPPORTED_FEATURE, _) => SqlState::FeatureNotSupported,
+            (Code::INVALID_RECORD, _) => SqlState::IntegrityConstraintViolation,
+            (Code::INVALID_ARG | Code::INVALID_REQUEST, _) => {
+                SqlState::SyntaxErrorOrAccessRuleViolation
+            }
+            _ => SqlState::InternalError,
+        })
     }
     #[doc(hidden)]
     pub fn over_budget(budget: Budget, message: String) -> Self {
@@ -167,8 +219,8 @@ impl Error {
     #[doc(hidden)]
     #[must_use]
     pub fn wrapped(&self, code: Code, message: String) -> Self {
-        let Self { cause, has_position, names_plan_node, .. } = *self;
-        Self { cause, has_position, names_plan_node, ..Self::new(code, message) }
+        let Self { cause, state, has_position, names_plan_node, .. } = *self;
+        Self { cause, state, has_position, names_plan_node, ..Self::new(code, message) }
     }
     /// Attaches a location to the error.
     pub fn at(self, topic: impl Into<Arc<str>>, partition: i32, offset: i64) -> Self {

@@ -19,6 +19,7 @@ pub mod meter;
 pub mod paths;
 pub mod properties;
 pub mod props;
+mod sql_state;
 #[doc(hidden)]
 pub mod testing;
 
@@ -26,4 +27,5 @@ pub use codes::Code;
 pub use error::{Error, ErrorLocation, Result};
 pub use ids::TopicId;
 pub use properties::Properties;
+pub use sql_state::SqlState;
 pub use wellhead_sys::process;

@@ -15,7 +15,7 @@ use crate::metadata::MetadataStore;
 use crate::network::dial::Dialer;
 use crate::network::listeners::AdvertisedEndpoint;
 use crate::partition::{Partition, Partitions};
-use crate::storage::identity::{DataFormat, new_id};
+use crate::storage::identity::{DataFormat, StoredFeatures, new_id};
 use crate::storage::log_dirs::{LogDirs, ReplicaDir};
 use crate::task::blocking::Blocking;
 use parking_lot::Mutex;
@@ -353,23 +353,28 @@ impl LocalNode {
     /// directories so that earlier releases refuse them. After a failure, the next metadata change
     /// tries again.
     pub(crate) fn upgrade_data_format(&self) {
-        let current = self.dirs.format();
-        let (transactions, tiered) = {
+        let needed = {
             let image = self.metadata.image();
             if !self.is_current(&image) {
                 return;
+            } else if image.catalog().is_some() && image.check_sql_enabled().is_ok() {
+                StoredFeatures::Catalog
+            } else if image.archives().any(|(_, a)| !a.keeps_local) {
+                StoredFeatures::Tiered
+            } else if image.needs_format_3() {
+                StoredFeatures::Transactions
+            } else {
+                StoredFeatures::Logs
             }
-            let tiered = current.tiered || image.archives().any(|(_, a)| !a.keeps_local);
-            (current.transactions || tiered || image.needs_format_3(), tiered)
         };
-        if (transactions, tiered) == (current.transactions, current.tiered) {
+        if needed <= self.dirs.format().features {
             return;
         }
+
         tracing::info!("features that earlier releases lack are in use: upgrading the data format");
         self.blocking.in_place(|| {
             match self.dirs.change_format(|format| DataFormat {
-                transactions,
-                tiered: tiered || format.tiered,
+                features: needed.max(format.features),
                 ..format
             }) {
                 Ok(()) if self.dirs.format().member => {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use wellhead_base::Result;
 use wellhead_query::cache::ScanCache;
 use wellhead_query::output::SqlType;
-use wellhead_session::{Engine, EngineOptions, ResultStream};
+use wellhead_session::{Engine, EngineOptions, Notice, ResultStream};
 use wellhead_streams::Schema;
 use wellhead_streams::array::ArrayRef;
 use wellhead_streams::sql::memory::MemoryLimit;
@@ -50,8 +50,8 @@ impl ResultStream for RunningQuery<'_> {
     fn next(&mut self, keep_waiting: &mut dyn FnMut() -> bool) -> Result<Option<Vec<ArrayRef>>> {
         self.0.next(self.1, keep_waiting)
     }
-    fn warnings(&self) -> Vec<String> {
-        self.0.warnings().lines()
+    fn warnings(&self) -> Vec<Notice> {
+        self.0.warnings().notices()
     }
     fn unreadable(&self) -> Option<String> {
         self.0.warnings().all().first().map(ToString::to_string)

@@ -164,7 +164,7 @@ impl PartitionSalvage<'_> {
             .dir
             .meta_properties()?
             .get("wellhead.format")
-            .is_some_and(|f| matches!(f.as_str(), "2" | "4" | "6"));
+            .is_some_and(|f| matches!(f.as_str(), "2" | "4" | "6" | "8"));
         if member && self.apply {
             disk.create_dir_all(&self.path).map_err(|e| LogError::io("making", &self.path, e))?;
             let earlier = marker::read(disk, &self.path).ok().flatten();

@@ -18,7 +18,7 @@ pub use wellhead_session::stored::definitions::{
 pub use wellhead_session::stored::protocol::{ObjectId, PREFIX, to_json};
 
 use crate::edit::EditState;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::props::nearest;
@@ -51,7 +51,6 @@ pub struct Object {
     #[serde(default)]
     pub created_topics: BTreeSet<String>,
     pub relation: Option<Relation>,
-    #[serde(serialize_with = "serialize_job")]
     pub job: Option<Job>,
     pub desired: DesiredState,
     #[serde(default)]
@@ -104,9 +103,7 @@ pub struct Relation {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Job {
-    #[serde(alias = "adopted_work")]
     pub work: Work,
-
     pub reads: BTreeSet<String>,
     pub writes: BTreeSet<String>,
     pub memory_bytes: u64,
@@ -116,9 +113,6 @@ pub struct Job {
     /// The option `max_ahead`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_ahead_ms: Option<i64>,
-    /// 2 for each query that this release has planned. Only 0.5.0 reads it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rule_version: Option<u32>,
     #[serde(default, skip_serializing_if = "OptimizerVersion::is_default")]
     pub optimizer_version: OptimizerVersion,
     /// The value columns that each source table stores. A query of release 0.4 stores all.
@@ -137,19 +131,6 @@ pub struct Adoption {
     pub application: String,
     /// A refill gives the query a new id, and with it an application of its own.
     pub by: ObjectId,
-}
-
-/// Release 0.5 would ignore an adoption, and start the query without its offsets. So the work of
-/// such a job gets another key, which makes the record unreadable there.
-#[expect(clippy::ref_option, reason = "serde passes the field")]
-fn serialize_job<S: Serializer>(job: &Option<Job>, to: S) -> Result<S::Ok, S::Error> {
-    if job.as_ref().is_none_or(|job| job.adoption.is_none()) {
-        return job.serialize(to);
-    }
-    let mut value = serde_json::to_value(job).map_err(serde::ser::Error::custom)?;
-    let work = value.as_object_mut().and_then(|fields| fields.remove("work"));
-    value["adopted_work"] = work.unwrap_or_default();
-    value.serialize(to)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -343,7 +324,7 @@ impl Object {
     }
     fn decode(id: ObjectId, value: &str) -> Object {
         // As bytes, like the protocol, so that the deserializer is compiled once.
-        let decoded = serde_json::from_slice(value.as_bytes()).map(Object::with_dates);
+        let decoded = serde_json::from_slice(value.as_bytes()).map(Object::upgraded);
         decoded.unwrap_or_else(|e| Object {
             desired: DesiredState::Unreadable(e.to_string()),
             ..Object::new(id, format!("unreadable_{id}"), Identity::node())

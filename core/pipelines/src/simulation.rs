@@ -162,7 +162,6 @@ impl World {
                 memory_bytes: 1,
                 disk_bytes: None,
                 max_ahead_ms: None,
-                rule_version: None,
                 optimizer_version: OptimizerVersion::default(),
                 table_columns: BTreeMap::new(),
                 instances: Instances { wanted, ids },

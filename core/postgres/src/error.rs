@@ -105,6 +105,7 @@ impl From<io::Error> for SqlError {
 impl From<Error> for SqlError {
     fn from(e: Error) -> SqlError {
         let state = match (e.code, e.typed_cause()) {
+            _ if e.sql_state() == wellhead_base::SqlState::CannotConnectNow => CANNOT_CONNECT,
             (Code::BAD_MSG, _) => return SqlError::incomplete(e.message()),
             (_, Some(Cause::OverBudget(_))) => OUT_OF_MEMORY,
             (_, Some(Cause::UnknownFunction)) => "42883",

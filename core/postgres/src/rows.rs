@@ -16,8 +16,7 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_expr::expr::{Bound, col};
 use wellhead_expr::postgres::zone::Zone;
 use wellhead_expr::{Type, chunk::Chunk};
-use wellhead_session::stored::protocol::is_incomplete;
-use wellhead_session::{Output, RowSink};
+use wellhead_session::{Notice, Output, RowSink};
 use wellhead_sql::SqlType;
 
 /// How often a statement looks for a disconnect.
@@ -96,14 +95,14 @@ pub struct RowWriter<'a> {
     patience: Duration,
     /// Also those that were sent.
     count: u64,
-    warnings: Vec<String>,
+    warnings: Vec<Notice>,
 }
 
 /// What is left to send of a complete result.
 pub struct Written {
     pub spool: Spool,
     pub count: u64,
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Notice>,
 }
 
 impl<'a> RowWriter<'a> {
@@ -119,7 +118,7 @@ impl<'a> RowWriter<'a> {
     }
 
     /// Adds the warnings of a change, which has happened whatever they say.
-    pub fn note(&mut self, warnings: Vec<String>) {
+    pub fn note(&mut self, warnings: Vec<Notice>) {
         self.warnings = warnings;
     }
 
@@ -247,11 +246,6 @@ impl<'a> RowWriter<'a> {
 /// message with the first row.
 pub const COPY_HEADER: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
 
-/// Whether a value did not fit the type that was inferred for its column.
-fn is_lost_outlier(warning: &str) -> bool {
-    warning.contains("has values of another type") && warning.contains("which are read as null")
-}
-
 fn in_column(field: &Field, mut e: SqlError) -> SqlError {
     e.message = format!("column {}: {}", field.name, e.message);
     e
@@ -269,11 +263,11 @@ impl RowSink for RowWriter<'_> {
         self.stop_at_error(outcome)
     }
 
-    fn warnings(&mut self, warnings: Vec<String>) {
+    fn warnings(&mut self, warnings: Vec<Notice>) {
         // Drivers hide notices.
-        let loss = warnings.iter().find(|w| is_incomplete(w) || is_lost_outlier(w));
+        let loss = warnings.iter().find(|notice| notice.is_loss());
         if let Some(why) = loss.filter(|_| !self.layout.allows_incomplete) {
-            self.watch.stop.get_or_insert(SqlError::incomplete(why));
+            self.watch.stop.get_or_insert(SqlError::incomplete(&why.to_string()));
         }
         self.warnings = warnings;
     }

@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use wellhead_expr::failures::Failures;
+use wellhead_expr::notice::Notice;
 use wellhead_streams::dropped::DroppedRecords;
 use wellhead_streams::format::InputCheck;
 
@@ -86,16 +87,19 @@ impl QueryWarnings {
     pub fn failures(&self) -> Failures {
         self.failures.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
-    /// A sentence for each.
-    pub fn lines(&self) -> Vec<String> {
+    pub fn notices(&self) -> Vec<Notice> {
         let mut failed = DroppedRecords::default();
         self.failures().iter().for_each(|failure| failed.add_failure(failure));
-        self.notes()
-            .into_iter()
-            .chain(self.input_check.warnings())
-            .chain(self.all().iter().map(ToString::to_string))
-            .chain(failed.entries().iter().map(ToString::to_string))
-            .collect()
+
+        let mut all: Vec<_> = self.notes().into_iter().map(Notice::from).collect();
+        all.extend(self.input_check.notices());
+        all.extend(self.all().iter().map(|records| records.to_string().into()));
+        all.extend(failed.entries().iter().map(|values| values.to_string().into()));
+        all
+    }
+    /// A sentence for each.
+    pub fn lines(&self) -> Vec<String> {
+        Notice::lines(&self.notices())
     }
     pub fn notes(&self) -> Vec<String> {
         self.notes.lock().unwrap_or_else(PoisonError::into_inner).clone()

@@ -9,6 +9,7 @@ use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::error::Cause;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::Admin;
+use wellhead_expr::notice::Notice;
 use wellhead_streams::arrow::arrow_array::{ArrayRef, UInt64Array};
 use wellhead_streams::arrow::arrow_ord::sort::{SortColumn, SortOptions, lexsort_to_indices};
 use wellhead_streams::arrow::arrow_select::take::take_arrays;
@@ -214,12 +215,13 @@ impl ResultStream for BoundedRows {
         entries.find(|entry| entry.fate == DropReason::Unreadable).map(ToString::to_string)
     }
 
-    fn warnings(&self) -> Vec<String> {
+    fn warnings(&self) -> Vec<Notice> {
         self.dropped
             .entries()
             .iter()
             .map(ToString::to_string)
             .chain(self.warnings.clone())
+            .map(Notice::from)
             .collect()
     }
 }

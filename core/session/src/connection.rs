@@ -5,7 +5,6 @@
 //! Otherwise each lookup beside a busy producer would force a commit.
 
 use crate::change::{Execution, KeyedStores, without_repeated_keys};
-use crate::compat::server_text::{staleness_of, warning_of};
 use crate::guard::RowBudget;
 use crate::information_schema;
 use crate::lookups::PreparedLookups;
@@ -16,13 +15,14 @@ use crate::push::PushQuery;
 use crate::session::{Session, SessionOptions};
 use crate::sink::{Output, RowSink};
 use crate::stored::StatementResult;
-use crate::stored::protocol::{Lookup, is_incomplete};
+use crate::stored::protocol::Lookup;
 use crate::stored::pull::key_lookup;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{Admin, EventStore};
+use wellhead_expr::notice::{Notice, NoticeKind};
 use wellhead_sql::Postgres;
 use wellhead_sql::parse::{self, Grammar};
 use wellhead_sql::syntax::{Action, NewRows, Parsed, Show, Statement};
@@ -186,7 +186,7 @@ impl Connection {
             let scope = self.session.resolve(last)?;
             let opened = self.session.open(select, &scope.catalog);
             let mut opened = opened.map_err(|e| last.position.annotate(&e))?;
-            opened.add_warnings([warnings, scope.warnings].concat());
+            opened.add_warnings(&[warnings, scope.warnings].concat());
             Ok(Some(opened))
         })
     }
@@ -293,13 +293,13 @@ impl Connection {
 
             // A view that is only behind delivers its changes later.
             let (mut scope, names) = (self.session.resolve(parsed)?, &self.session.names);
-            if scope.warnings.extract_if(.., |text| staleness_of(text).is_some()).count() > 0 {
+            if scope.warnings.extract_if(.., |notice| notice.is_stale()).count() > 0 {
                 names.client.check_running(&scope.topics(), names.topics.timeout)?;
             }
 
             let opened = self.session.open(select, &scope.catalog);
             let mut opened = opened.map_err(|e| parsed.position.annotate(&e))?;
-            opened.add_warnings(scope.warnings);
+            opened.add_warnings(&scope.warnings);
             opened.require_sources();
             Ok(opened)
         })
@@ -323,7 +323,7 @@ impl Connection {
 
         // A topic or a temporary declaration may hide the cluster's table.
         let is_stored = scope.relations.iter().all(|relation| relation.origin == Origin::Cluster);
-        let is_current = scope.warnings.iter().all(|text| is_incomplete(text));
+        let is_current = scope.warnings.iter().all(|notice| notice.kind == NoticeKind::Incomplete);
         if let Some(lookup) = lookup.filter(|_| is_stored && is_current)
             && let Some(found) = client.try_lookup(&lookup, true, timeout)
         {
@@ -331,7 +331,8 @@ impl Connection {
             return self.session.deliver(found, sink);
         }
         if let Statement::Describe(name) = &parsed.statement {
-            sink.warnings(scope.warnings.iter().cloned().chain(scope.provenance(name)).collect());
+            let provenance = scope.provenance(name).map(Notice::from);
+            sink.warnings(scope.warnings.iter().cloned().chain(provenance).collect());
             // An undeclared topic has the types with which a query reads it.
             let select = self.parse(&format!("DESCRIBE SELECT * FROM {}", parse::quoted(name)))?;
             let catalog = self.session.resolve(&select[0])?.catalog;
@@ -428,7 +429,7 @@ impl Connection {
         };
         if let Statement::Describe(_) = parsed.statement {
             // Its last note says where the schema comes from, which is no reason for a warning.
-            output.message = output.warnings.pop().unwrap_or_default();
+            output.message = output.warnings.pop().map_or_default(|note| note.text);
         }
         with_physical_rows(output)
     }
@@ -474,10 +475,8 @@ fn merge_rows(first: &mut Parsed, mut next: Parsed) -> Option<Parsed> {
 }
 
 fn of_change(result: StatementResult) -> Output {
-    let StatementResult { message, is_notable, .. } = result;
-    let warnings = message.lines().filter_map(warning_of).map(str::to_owned).collect();
-    let lines: Vec<_> = message.lines().filter(|line| warning_of(line).is_none()).collect();
-    Output { message: lines.join("\n"), warnings, is_notable, ..Output::default() }
+    let StatementResult { message, warnings, is_notable, .. } = result;
+    Output { message, warnings, is_notable, ..Output::default() }
 }
 
 fn followed_by(earlier: Output, last: Output) -> Output {
@@ -552,7 +551,7 @@ impl RowSink for Collector<'_, '_> {
         self.output.message(text)
     }
 
-    fn warnings(&mut self, warnings: Vec<String>) {
+    fn warnings(&mut self, warnings: Vec<Notice>) {
         self.output.warnings(warnings);
     }
 

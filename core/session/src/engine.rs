@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use wellhead_base::Result;
+use wellhead_expr::notice::Notice;
 use wellhead_streams::Schema;
 use wellhead_streams::array::ArrayRef;
 use wellhead_streams::logical::SqlType;
@@ -32,7 +33,7 @@ pub trait ResultStream {
     /// the query.
     fn next(&mut self, go_on: &mut dyn FnMut() -> bool) -> Result<Option<Vec<ArrayRef>>>;
     /// The warnings, which are complete after the last batch.
-    fn warnings(&self) -> Vec<String>;
+    fn warnings(&self) -> Vec<Notice>;
     /// Describes the first value so far that is null because it could not be computed.
     #[doc(hidden)]
     fn failure(&self) -> Option<String> {

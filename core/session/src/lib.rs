@@ -25,7 +25,6 @@ mod address;
 mod bounded;
 mod captured;
 mod change;
-mod compat;
 mod connection;
 mod deletions;
 mod describe;
@@ -63,6 +62,7 @@ pub use session::SessionOptions;
 pub use sink::{Output, RowSink};
 pub use stored::script::parse_script;
 pub use topics::Topics;
+pub use wellhead_expr::notice::{Notice, NoticeKind};
 
 /// The prefix of the groups and transactional ids of `wellhead load`.
 pub const LOAD_PREFIX: &str = "wellhead-load-";

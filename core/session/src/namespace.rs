@@ -9,12 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::{Code, Result};
 use wellhead_client::Admin;
+use wellhead_expr::notice::Notice;
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams::registry;
 use wellhead_streams::sql::Catalog;
 
 /// Waits for the queries that feed these topics, and returns the warnings for their reader.
-pub(crate) type AwaitWriters<'a> = dyn FnMut(&BTreeSet<String>) -> Result<Vec<String>> + 'a;
+pub(crate) type AwaitWriters<'a> = dyn FnMut(&BTreeSet<String>) -> Result<Vec<Notice>> + 'a;
 
 /// A clone shares the connections, and has its own declarations.
 #[derive(Clone)]
@@ -68,7 +69,7 @@ impl Namespace {
         self.resolve_with(statement, is_external, &mut |topics| self.prepare_read(topics))
     }
 
-    pub(crate) fn prepare_read(&self, topics: &BTreeSet<String>) -> Result<Vec<String>> {
+    pub(crate) fn prepare_read(&self, topics: &BTreeSet<String>) -> Result<Vec<Notice>> {
         Ok(self.client.prepare_read(topics, self.topics.timeout))
     }
 
@@ -93,7 +94,8 @@ impl Namespace {
             }
             _ => Vec::new(),
         });
-        scope.warnings.extend(self.expired_row_warnings(statement, &scope));
+        let expired = self.expired_row_warnings(statement, &scope);
+        scope.warnings.extend(expired.into_iter().map(Notice::from));
         Ok(scope)
     }
 

@@ -5,6 +5,7 @@ use crate::topics::Topics;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
+use wellhead_expr::notice::Notice;
 use wellhead_sql::syntax::{self, Statement};
 use wellhead_streams::logical::SqlType;
 use wellhead_streams::run::{DroppedRecords, Query, Until};
@@ -94,8 +95,8 @@ impl PushQuery {
         let dropped = dropped.entries().iter().map(ToString::to_string);
         self.warnings().iter().cloned().chain(dropped).collect()
     }
-    pub(crate) fn add_warnings(&mut self, warnings: Vec<String>) {
-        self.deletions.warnings.extend(warnings);
+    pub(crate) fn add_warnings(&mut self, warnings: &[Notice]) {
+        self.deletions.warnings.extend(Notice::lines(warnings));
     }
     /// Makes it fail once a source is deleted, instead of waiting for a new one.
     pub(crate) fn require_sources(&mut self) {

@@ -7,6 +7,7 @@ use std::collections::{BTreeSet, VecDeque};
 use wellhead_base::ids::topic_name_valid;
 use wellhead_base::props::nearest;
 use wellhead_base::{Error, Result};
+use wellhead_expr::notice::Notice;
 use wellhead_sql::syntax::{Statement, option};
 use wellhead_sql::{is_postgres, parse_definition};
 use wellhead_streams::Scalar;
@@ -34,7 +35,7 @@ pub struct Scope {
     pub relations: Vec<Relation>,
     /// The names that the cluster does not know, each with its error. They may be files.
     pub missing: Vec<(String, Error)>,
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Notice>,
 }
 
 /// Builds a [`Scope`]. It sends no request for a name that is declared.
@@ -199,7 +200,7 @@ impl<'a> Resolver<'a> {
             found.source(&name, &self.usage),
             found.listed(&self.usage),
         )?;
-        scope.warnings.extend(found.warnings(&name, &self.usage));
+        scope.warnings.extend(found.warnings(&name, &self.usage).into_iter().map(Notice::from));
         scope.relations.push(Relation { name, origin: found.origin, schema: Some(found.schema) });
         Ok(())
     }

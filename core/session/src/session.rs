@@ -11,6 +11,7 @@ use crate::sink::RowSink;
 use crate::stored::StatementResult;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
+use wellhead_expr::notice::Notice;
 use wellhead_sql::syntax::{Parsed, Query, Statement};
 use wellhead_streams::logical::SqlType;
 use wellhead_streams::run::Until;
@@ -103,8 +104,8 @@ impl Session {
     }
 
     pub(crate) fn deliver(&self, result: StatementResult, sink: &mut dyn RowSink) -> Result<()> {
+        sink.warnings(result.warnings);
         let Some(rows) = result.rows else { return sink.message(result.message) };
-        sink.warnings(result.message.lines().map(str::to_owned).collect());
         sink.set_types(&result.types);
         sink.rows(&printable(rows, &result.types, self.options.keeps_physical)?)
     }
@@ -208,7 +209,8 @@ impl Session {
             for chunk in chunks {
                 sink.rows(&printable(chunk, query.types(), self.options.keeps_physical)?)?;
             }
-            sink.warnings([scope.warnings.clone(), query.all_warnings()].concat());
+            let own = query.all_warnings().into_iter().map(Notice::from);
+            sink.warnings(scope.warnings.iter().cloned().chain(own).collect());
             if sink.wants_more() {
                 next = query.next(POLL_INTERVAL, &mut || sink.wants_more())?;
             }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use wellhead_base::Result;
+use wellhead_expr::notice::Notice;
 use wellhead_streams::arrow::arrow_array::{ArrayRef, StringArray};
 use wellhead_streams::logical::SqlType;
 use wellhead_streams::{Chunk, Field, Schema, Type};
@@ -13,7 +14,7 @@ pub trait RowSink {
     /// A result that is text, such as a plan.
     fn message(&mut self, text: String) -> Result<()>;
     /// What the user must see beside the result. Each call replaces the earlier warnings.
-    fn warnings(&mut self, warnings: Vec<String>);
+    fn warnings(&mut self, warnings: Vec<Notice>);
     /// Is polled while a query runs. False stops it.
     fn wants_more(&mut self) -> bool {
         true
@@ -42,7 +43,7 @@ pub trait RowSink {
 pub struct Output {
     pub chunks: Vec<Chunk>,
     pub message: String,
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Notice>,
     /// The SQL type of each column.
     pub types: Vec<SqlType>,
     /// How many rows the statement has returned or inserted.
@@ -72,7 +73,7 @@ impl RowSink for Output {
         self.message = text;
         Ok(())
     }
-    fn warnings(&mut self, warnings: Vec<String>) {
+    fn warnings(&mut self, warnings: Vec<Notice>) {
         self.warnings = warnings;
     }
 }

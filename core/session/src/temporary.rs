@@ -44,6 +44,7 @@ impl Namespace {
         }
         catalog.registry = self.declared.registry.take();
         self.declared = catalog;
+        let warnings = warnings.into_iter().map(Into::into).collect();
         Ok(Output { message, warnings, ..Output::default() })
     }
 

@@ -74,7 +74,7 @@ pub use wellhead_pipelines as pipelines;
 #[cfg(feature = "streams")]
 pub mod sql {
     pub use crate::connection::{Connection, Subscription};
-    pub use wellhead_session::{Output, Parameter, Parameters};
+    pub use wellhead_session::{Notice, NoticeKind, Output, Parameter, Parameters};
 }
 /// Stream processing, on Wellhead or any Kafka cluster.
 #[cfg(feature = "streams")]

@@ -5,7 +5,7 @@ use parking_lot::Mutex;
 use serde_json::json;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
-use wellhead::sql::{Connection, Output, Parameters};
+use wellhead::sql::{Connection, Notice, Output, Parameters};
 use wellhead::streams::expr::{Bound, col};
 use wellhead::streams::logical::SqlType;
 use wellhead::streams::{Chunk, Field, Format, Type};
@@ -52,7 +52,7 @@ fn to_json(output: &Output) -> Result<String> {
     let columns = columns.map(|(field, ty)| json!({"name": field.name, "type": ty.to_string()}));
     let head = json!({
         "message": output.message,
-        "warnings": output.warnings,
+        "warnings": Notice::lines(&output.warnings),
         "row_count": output.row_count,
         "columns": columns.collect::<Vec<_>>(),
     });

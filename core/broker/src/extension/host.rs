@@ -58,6 +58,11 @@ impl Host {
         self.node().is_ok_and(|node| node.member())
     }
 
+    /// Fails during a rolling upgrade, in which this node must neither run nor store a query.
+    pub fn check_sql_enabled(&self) -> Result<()> {
+        self.node()?.metadata.image().check_sql_enabled()
+    }
+
     /// Whether this node's metadata has the topic.
     pub fn has_topic(&self, name: &str) -> bool {
         self.node().is_ok_and(|node| node.metadata.image().topic(name).is_some())

@@ -139,9 +139,8 @@ impl LogDirs {
 
         let member =
             joins.is_some() || known.iter().flatten().any(|(identity, _)| identity.format.member);
-        let transactions = known.iter().flatten().any(|(identity, _)| identity.format.transactions);
-        let tiered = known.iter().flatten().any(|(identity, _)| identity.format.tiered);
-        let format = DataFormat { member, transactions, tiered };
+        let features = known.iter().flatten().map(|(identity, _)| identity.format.features).max();
+        let format = DataFormat { member, features: features.unwrap_or_default() };
         let options = LogDirOptions { replicated: member, ..options.clone() };
 
         let mut all: Vec<DataDir> = Vec::new();

@@ -225,7 +225,7 @@ fn the_catalog_survives_a_restart() {
     drop(broker);
     assert_eq!(stops.load(SeqCst), 1);
     let identity = std::fs::read_to_string(dir.path().join("meta.properties")).unwrap();
-    assert!(identity.contains("wellhead.format=3"), "release 2 would not protect the catalog");
+    assert!(identity.contains("wellhead.format=7"), "release 0.5 would misread the catalog");
 
     let _broker = Broker::open(dir.path(), &[]).unwrap();
     let Probe { host, notifications, .. } = probe_of(&dir);

@@ -7,6 +7,7 @@ use wellhead::Result;
 use wellhead::streams::expr::{Bound, col};
 use wellhead::streams::logical::SqlType;
 use wellhead::streams::{Chunk, Schema, Type};
+use wellhead_session::Notice;
 use wellhead_session::RowSink;
 use wellhead_sql::Postgres;
 use wellhead_sql::typing::Typed;
@@ -60,8 +61,8 @@ impl RowSink for Terminal<'_> {
         Ok(())
     }
 
-    fn warnings(&mut self, warnings: Vec<String>) {
-        self.warnings = warnings;
+    fn warnings(&mut self, warnings: Vec<Notice>) {
+        self.warnings = Notice::lines(&warnings);
     }
 
     fn wants_more(&mut self) -> bool {

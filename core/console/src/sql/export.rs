@@ -10,6 +10,7 @@ use parquet::file::properties::WriterProperties;
 use serde::Deserialize;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
+use wellhead_session::Notice;
 use wellhead_session::RowSink;
 use wellhead_streams::arrow::arrow_array::{ArrayRef, RecordBatch, StringArray};
 use wellhead_streams::arrow::arrow_schema::Schema;
@@ -153,8 +154,8 @@ impl RowSink for Export<'_> {
         Ok(())
     }
 
-    fn warnings(&mut self, warnings: Vec<String>) {
-        self.warnings = warnings;
+    fn warnings(&mut self, warnings: Vec<Notice>) {
+        self.warnings = Notice::lines(&warnings);
     }
 
     fn wants_more(&mut self) -> bool {

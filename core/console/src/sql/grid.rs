@@ -7,6 +7,7 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use wellhead_base::Result;
+use wellhead_session::Notice;
 use wellhead_session::RowSink;
 use wellhead_streams::array::{Array, AsArray, Float64Type};
 use wellhead_streams::format::write_json;
@@ -144,7 +145,8 @@ impl RowSink for Grid<'_> {
         Ok(())
     }
 
-    fn warnings(&mut self, warnings: Vec<String>) {
+    fn warnings(&mut self, warnings: Vec<Notice>) {
+        let warnings = Notice::lines(&warnings);
         if self.mode == Mode::Finite {
             warnings.into_iter().for_each(|warning| self.request.warn(warning));
         } else {

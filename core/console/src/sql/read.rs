@@ -15,7 +15,7 @@ pub fn run(request: &Request<'_>, is_download: bool, sink: &mut dyn RowSink) -> 
         for (at, parsed) in declarations.iter().enumerate() {
             check_is_temporary(request, parsed, query.is_some())?;
             let output = connection.statement(declarations, at, &mut || sink.wants_more())?;
-            output.warnings.into_iter().for_each(|warning| request.warn(warning));
+            output.warnings.into_iter().for_each(|warning| request.warn(warning.to_string()));
         }
         match query {
             Some(query) => connection.read(query, sink),

@@ -20,7 +20,7 @@ pub fn execute(request: &Request<'_>) -> Result<()> {
         for at in 0..changes.len() {
             let outcome = connection.statement(changes, at, &mut || grid.wants_more());
             last = outcome.map_err(|e| after(grid.applied(), e))?;
-            last.warnings.drain(..).for_each(|warning| request.warn(warning));
+            last.warnings.drain(..).for_each(|warning| request.warn(warning.to_string()));
             grid.add_applied(std::mem::take(&mut last.message));
         }
         let outcome = match query {

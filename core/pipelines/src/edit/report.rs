@@ -30,10 +30,9 @@ pub fn describe(report: &mut Report, impact: &Impact, is_replaced: bool) {
         }
         None => "kept; it continues with the new definition".to_owned(),
     };
-    let warning = warning(impact, is_replaced).map(|warning| format!("Warning: {warning}"));
     report.fates.push(format!("  {kind} {name}: {fate}"));
     report.fates.extend(impact.details.iter().map(|line| format!("    {line}")));
-    report.warnings.extend(warning);
+    report.warnings.extend(warning(impact, is_replaced));
 }
 
 fn warning(impact: &Impact, is_replaced: bool) -> Option<String> {

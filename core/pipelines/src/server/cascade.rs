@@ -164,7 +164,7 @@ impl Cascade<'_> {
                  {name} that fits next in the script, or drop it first. In {name}: {why}"
                 ),
             )),
-            None => Ok(format!("Warning: {name} keeps its definition until it is replaced: {why}")),
+            None => Ok(format!("{name} keeps its definition until it is replaced: {why}")),
         }
     }
 

@@ -48,24 +48,24 @@ pub fn missing_topic(
     }))
 }
 
-/// A line for a replacement whose option `partitions` differs from its topic.
+/// A warning for a replacement whose option `partitions` differs from its topic.
 pub fn partitions_warning(
     session: &Session<'_>,
     object: &Object,
     partitions: Option<i32>,
-) -> Result<String> {
+) -> Result<Option<String>> {
     let is_replacement = session.catalog.get(object.id).is_some();
     if let Some((topic, wanted)) = object.topic().zip(partitions).filter(|_| is_replacement)
         && let Some(found) = session.node.admin(session.caller)?.topic(topic)?
         && found.partitions.len() as i32 != wanted
     {
-        return Ok(format!(
-            "\nWarning: {topic} keeps its {} partition(s), because the option partitions applies \
+        return Ok(Some(format!(
+            "{topic} keeps its {} partition(s), because the option partitions applies \
              only to a new topic. `wellhead topic alter` adds partitions",
             found.partitions.len()
-        ));
+        )));
     }
-    Ok(String::new())
+    Ok(None)
 }
 
 /// Refuses a job that could only fail, or that would corrupt its output.
@@ -138,11 +138,9 @@ pub fn check_job(session: &Session<'_>, object: &Object, job: &Job) -> Result<()
 
 /// A line for a new table that combines two results of one topic, which are committed separately.
 /// Windows and lookups wait for their inputs' writers instead.
-pub fn diamond_warning(session: &Session<'_>, object: &Object) -> String {
+pub fn diamond_warning(session: &Session<'_>, object: &Object) -> Option<String> {
     let is_new = session.catalog.get(object.id).is_none();
-    let Some(job) = object.job.as_ref().filter(|job| is_new && job.reads.len() > 1) else {
-        return String::new();
-    };
+    let job = object.job.as_ref().filter(|job| is_new && job.reads.len() > 1)?;
     let is_exposed = checked_plan(object).is_some_and(|plan| {
         matches!(object.kind(), "table" | "pipeline")
             && plan.nodes.iter().all(|n| n.window.is_none())
@@ -158,16 +156,16 @@ pub fn diamond_warning(session: &Session<'_>, object: &Object) -> String {
     for (at, (a, writer, origins)) in inputs.iter().enumerate() {
         for (b, _, others) in inputs[at + 1..].iter().filter(|(_, other, _)| other != writer) {
             if let Some(common) = origins.intersection(others).next() {
-                return format!(
-                    "\nWarning: the changes of {common} reach {} through {a} and {b} in separate \
+                return Some(format!(
+                    "the changes of {common} reach {} through {a} and {b} in separate \
                      commits, so it can briefly show a result that was never true. CREATE \
                      PIPELINE commits such statements together",
                     object.name
-                );
+                ));
             }
         }
     }
-    String::new()
+    None
 }
 
 pub fn uses_topic(object: &Object, topic: &str) -> bool {

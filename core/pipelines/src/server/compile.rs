@@ -33,7 +33,7 @@ const QUERY_OPTIONS: &[&str] =
 
 pub enum Compiled {
     /// With the partition count for a declared topic that does not exist.
-    New { object: Box<Object>, partitions: Option<i32>, warning: Option<String> },
+    New { object: Box<Object>, partitions: Option<i32>, warnings: Vec<String> },
     /// The object of this name already does what the statement asks for.
     Exists(String),
 }
@@ -137,14 +137,8 @@ impl Compiler<'_> {
         Ok(Compiled::New {
             object: Box::new(object),
             partitions: entry.sink.as_ref().and_then(|s| s.partitions),
-            warning: self.warnings(),
+            warnings: self.pitfalls,
         })
-    }
-
-    /// A line for each.
-    fn warnings(&self) -> Option<String> {
-        let pitfalls = self.pitfalls.iter().map(|text| format!("Warning: {text}"));
-        pitfalls.reduce(|a, b| format!("{a}\n{b}"))
     }
 
     fn sink(mut self, statement: &CreateSink) -> Result<Compiled> {
@@ -174,14 +168,13 @@ impl Compiler<'_> {
             memory_bytes,
             disk_bytes: None,
             max_ahead_ms: None,
-            rule_version: None,
             optimizer_version: OptimizerVersion::default(),
             table_columns: TableColumns::new(),
             instances: Instances::default(),
             adoption: None,
         });
         self.check_replacement(&object, None)?;
-        Ok(Compiled::New { object: Box::new(object), partitions: None, warning: None })
+        Ok(Compiled::New { object: Box::new(object), partitions: None, warnings: Vec::new() })
     }
 
     /// An empty object for this name. None if IF NOT EXISTS applies. A replacement keeps the id,
@@ -356,7 +349,6 @@ impl Compiler<'_> {
             memory_bytes,
             disk_bytes: None,
             max_ahead_ms: None,
-            rule_version: Some(2),
             optimizer_version: self.optimizer_version(object),
             table_columns,
             instances: Instances::default(),

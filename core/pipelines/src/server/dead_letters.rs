@@ -3,6 +3,7 @@
 use super::node::{Node, REQUEST_TIMEOUT};
 use super::session::Session;
 use crate::catalog::{DesiredState, Object, to_json};
+use crate::protocol::Executed;
 use crate::protocol::Status;
 use std::collections::BTreeMap;
 use wellhead_base::ids::topic_name_valid;
@@ -87,13 +88,13 @@ fn sink_configs(node: &Node, object: &Object) -> Result<String> {
     Ok(to_json(&all))
 }
 
-/// Records a SKIP or REPLAY in the object, and returns the statement's message.
+/// Records a SKIP or REPLAY in the object, and returns the statement's result.
 pub fn apply(
     session: &Session<'_>,
     object: &mut Object,
     action: RecoveryAction,
     request_id: u64,
-) -> Result<String> {
+) -> Result<Executed> {
     let (prefix, is_sink) = (object.topic_prefix(), object.is_sink());
     let error = session.status(object).error.unwrap_or_default();
     let Object { name, job, recovery, desired, .. } = object;
@@ -104,7 +105,7 @@ pub fn apply(
     let when = if *desired == DesiredState::Running { "" } else { " after RESUME" };
     let RecoveryAction::Skip(record) = action else {
         recovery.replay = request_id.max(1);
-        return Ok(format!("{name} replays its dead letters{when}"));
+        return Ok(Executed::message(format!("{name} replays its dead letters{when}")));
     };
 
     let input = record.strip_prefix(EXCLUSION_PREFIX).filter(|input| input.contains('@'));
@@ -124,18 +125,17 @@ pub fn apply(
     }
 
     let is_awaited = error.contains(&format!("'{}'", record.replace('\'', "''")));
-    let message = if is_sink && (input.is_some() || !position.contains('@') && !is_awaited) {
-        return Ok(format!(
-            "{name} is unchanged\nWarning: nothing is skipped, because a sink names a record like \
-             'orders-0@17', or the loss at which it waits: copy it from the sink's error"
-        ));
+    let warn =
+        |message, warning: &str| Executed::message(message).with_warnings(vec![warning.into()]);
+    let executed = if is_sink && (input.is_some() || !position.contains('@') && !is_awaited) {
+        let why = "nothing is skipped, because a sink names a record like 'orders-0@17', or the \
+                   loss at which it waits: copy it from the sink's error";
+        return Ok(warn(format!("{name} is unchanged"), why));
     } else if input.is_some() || is_awaited {
-        format!("{name} skips {record}{when}")
+        Executed::message(format!("{name} skips {record}{when}"))
     } else {
-        format!(
-            "{name} has not stopped at {record}\nWarning: the record is skipped only if it fails \
-             from now on"
-        )
+        let why = "the record is skipped only if it fails from now on";
+        warn(format!("{name} has not stopped at {record}"), why)
     };
     recovery.skipped.retain(|other| *other != record);
     if recovery.skipped.len() >= SKIPPED_MAX {
@@ -144,7 +144,7 @@ pub fn apply(
         )));
     }
     recovery.skipped.push(record);
-    Ok(message)
+    Ok(executed)
 }
 
 /// `TOPIC-PARTITION@OFFSET`, or `SCOPE/CONTENT`.

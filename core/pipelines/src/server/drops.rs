@@ -3,6 +3,7 @@
 use super::checks::{check_is_user_topic, uses_topic};
 use super::session::Session;
 use crate::catalog::{Catalog, DesiredState, Object, ObjectId};
+use crate::protocol::Executed;
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::Operation;
 use wellhead_sql::parse::parse_stored;
@@ -100,16 +101,15 @@ pub fn with_data(
     Ok((objects, lines.join("\n")))
 }
 
-/// The message of DROP IF EXISTS for a name that is not in the catalog.
-pub fn not_declared(session: &Session<'_>, name: &str) -> String {
+/// The result of DROP IF EXISTS for a name that is not in the catalog.
+pub fn not_declared(session: &Session<'_>, name: &str) -> Executed {
     let topic = session.node.admin(session.caller).and_then(|admin| admin.topic(name));
-    match topic {
-        Ok(Some(_)) => format!(
-            "{name} is not declared\nWarning: the topic {name} keeps its rows: delete it with \
-             `wellhead topic delete {name}`"
-        ),
-        _ => format!("{name} does not exist"),
+    if !matches!(topic, Ok(Some(_))) {
+        return Executed::message(format!("{name} does not exist"));
     }
+    let warning =
+        format!("the topic {name} keeps its rows: delete it with `wellhead topic delete {name}`");
+    Executed::message(format!("{name} is not declared")).with_warnings(vec![warning])
 }
 
 /// A classic declaration counts a topic as created if it only might have been.

@@ -7,10 +7,11 @@ use super::node::{Node, Synced};
 use super::session::Session;
 use super::shadowing;
 use crate::catalog::{DesiredState, Object};
-use crate::protocol::{QueryState, ReadWarnings, incomplete, out_of_date};
+use crate::protocol::{QueryState, ReadWarnings};
 use std::collections::BTreeSet;
 use wellhead_base::lock::Mutex;
 use wellhead_broker::extension::{Identity, Kind, Operation};
+use wellhead_session::Notice;
 use wellhead_sql::is_postgres;
 
 /// Lookups that are not fresh share the statuses for this long.
@@ -23,14 +24,18 @@ pub fn warnings(session: &Session<'_>, topics: Option<BTreeSet<String>>) -> Read
     let Some(mut topics) = topics else {
         let own = session.catalog.jobs().filter(|(o, _)| !o.is_sink() && session.may_manage(o));
         let stopped = own.filter_map(|(query, _)| delay(session, query)).filter(|d| d.is_stopped);
-        return ReadWarnings { lines: stopped.map(Delay::warning).collect(), is_transient: false };
+        return ReadWarnings {
+            notices: stopped.map(Delay::warning).collect(),
+            is_transient: false,
+        };
     };
     let host = &session.node.host;
     topics.retain(|topic| host.permits(session.caller, Operation::Describe, Kind::Topic, topic));
 
     let mut warnings = writer_warnings(session, &topics);
-    warnings.lines.extend(writer_losses(session, &topics));
-    warnings.lines.extend(topics.iter().filter_map(|topic| shadowing::warning(session, topic)));
+    warnings.notices.extend(writer_losses(session, &topics));
+    let shadowed = topics.iter().filter_map(|topic| shadowing::warning(session, topic));
+    warnings.notices.extend(shadowed.map(Notice::from));
     warnings
 }
 
@@ -46,17 +51,17 @@ impl LookupFreshness {
     }
 
     /// Returns the warnings. Call it before the topic is read.
-    pub fn check(&self, node: &Node, caller: &Identity, topic: &str, fresh: bool) -> Vec<String> {
+    pub fn check(&self, node: &Node, caller: &Identity, topic: &str, fresh: bool) -> Vec<Notice> {
         if !node.cached_catalog().jobs().any(|(_, job)| job.writes.contains(topic)) {
             return Vec::new();
         }
         let Some(synced) = self.statuses(node, fresh) else {
             let why = "the state of its query is unknown, because the catalog is unavailable";
-            return vec![out_of_date(why)];
+            return vec![Notice::stale(why)];
         };
 
         let (session, topics) = (Session::new(node, caller, synced), [topic.to_owned()].into());
-        [writer_warnings(&session, &topics).lines, writer_losses(&session, &topics)].concat()
+        [writer_warnings(&session, &topics).notices, writer_losses(&session, &topics)].concat()
     }
 
     fn statuses(&self, node: &Node, fresh: bool) -> Option<Synced> {
@@ -80,15 +85,15 @@ fn writer_warnings(session: &Session<'_>, topics: &BTreeSet<String>) -> ReadWarn
     let is_transient = stopped.is_empty() && !slow.is_empty();
     // The others may only be waiting for the stopped ones.
     let causes = if is_transient { slow } else { stopped };
-    ReadWarnings { lines: causes.into_iter().map(Delay::warning).collect(), is_transient }
+    ReadWarnings { notices: causes.into_iter().map(Delay::warning).collect(), is_transient }
 }
 
-fn writer_losses(session: &Session<'_>, topics: &BTreeSet<String>) -> Vec<String> {
+fn writer_losses(session: &Session<'_>, topics: &BTreeSet<String>) -> Vec<Notice> {
     let writers = session.catalog.upstream(topics).into_iter();
     writers.filter_map(|(query, _)| losses(session, query)).collect()
 }
 
-fn losses(session: &Session<'_>, query: &Object) -> Option<String> {
+fn losses(session: &Session<'_>, query: &Object) -> Option<Notice> {
     let status = session.status(query);
     // PostgreSQL would fail where such a view has a null or lacks a row.
     let what = if status.is_incomplete() && is_postgres(&query.statement) {
@@ -99,7 +104,7 @@ fn losses(session: &Session<'_>, query: &Object) -> Option<String> {
         return None;
     };
     let why = format!("the query {} {what}; see SHOW QUERIES", query.name);
-    session.is_visible(query).then(|| incomplete(&why))
+    session.is_visible(query).then(|| Notice::incomplete(why))
 }
 
 /// Why a query makes no progress until a user acts, if that is so.
@@ -114,8 +119,8 @@ struct Delay {
 }
 
 impl Delay {
-    fn warning(self) -> String {
-        out_of_date(&self.cause)
+    fn warning(self) -> Notice {
+        Notice::stale(self.cause)
     }
 }
 

@@ -38,6 +38,7 @@ impl Leader {
         };
         let mut is_current = true;
         let mut append = |records: &[Record]| {
+            host.check_sql_enabled()?;
             let bytes = |(key, value): Record| (key, value.map(String::into_bytes));
             let batch: Vec<_> = records.iter().cloned().map(bytes).collect();
             host.write_catalog(epoch, &batch, REQUEST_TIMEOUT).inspect_err(|_| is_current = false)

@@ -118,7 +118,9 @@ impl Extension for QueryServer {
 
     fn metadata_changed(&self) {
         self.node.metadata_changes.fetch_add(1, Ordering::Relaxed);
-        self.runner.wake();
+        if self.node.host.check_sql_enabled().is_ok() {
+            self.runner.wake();
+        }
     }
 
     fn disown_deleted_users(&self) -> Result<()> {
@@ -141,6 +143,8 @@ impl Extension for QueryServer {
 
 impl QueryServer {
     fn serve_client(&self, caller: &Identity, request: ClientRequest) -> Result<Vec<u8>> {
+        self.node.host.check_sql_enabled()?;
+
         let session = || Session::open(&self.node, caller);
         Ok(match request {
             ClientRequest::Execute(request) => encode(&statements::execute(&session()?, &request)?),
@@ -185,6 +189,11 @@ impl QueryServer {
     }
 
     fn serve_node(&self, from: i32, request: NodeRequest) -> Result<Vec<u8>> {
+        // Retention and erasures read the catalog throughout an upgrade.
+        if !matches!(request, NodeRequest::Sync { report: None, .. }) {
+            self.node.host.check_sql_enabled()?;
+        }
+
         match request {
             NodeRequest::Sync { known, report } => self.leader.run(&self.node, |machine, cx| {
                 let with_statuses = report.is_none();

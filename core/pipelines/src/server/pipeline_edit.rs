@@ -86,7 +86,7 @@ pub fn check(cascade: &Cascade<'_>, job: &mut Impact) -> Result<Vec<String>, Ref
                  {pipeline}, or define {pipeline} WITH (backfill = false)"
             ))));
         }
-        warnings.extend(warning(job, member, edit).map(|text| format!("Warning: {name} {text}")));
+        warnings.extend(warning(job, member, edit).map(|text| format!("{name} {text}")));
         let fate = fate(job, member, edit);
         job.details.push(format!("{name}: {fate}"));
     }

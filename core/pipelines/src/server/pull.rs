@@ -57,9 +57,9 @@ pub fn execute(
     check_key_is_comparable(&view.columns, lookup)?;
     let range = key_range(&view.source.key, lookup)?;
 
-    let mut lines = freshness.check(node, caller, topic, lookup.fresh);
+    let mut warnings = freshness.check(node, caller, topic, lookup.fresh);
     let unreadable = view.await_current(node.now_ms(), lookup.fresh)?;
-    lines.extend((!unreadable.is_empty()).then_some(unreadable));
+    warnings.extend((!unreadable.is_empty()).then(|| unreadable.into()));
 
     let (mut rows, mut bytes) = (Vec::new(), 0);
     view.scan(range, lookup.limit.unwrap_or(usize::MAX), |row| {
@@ -73,7 +73,7 @@ pub fn execute(
         rows.push(BASE64_STANDARD.encode(row));
         Ok(())
     })?;
-    Ok(FoundRows { fields, types, projection, rows, warning: lines.join("\n") })
+    Ok(FoundRows { fields, types, projection, rows, warnings })
 }
 
 fn source_of(node: &Node, caller: &Identity, table: &Object) -> Result<(Source, ViewColumns)> {
@@ -127,13 +127,13 @@ fn key_range(key: &[Field], lookup: &Lookup) -> Result<Range<Vec<u8>>> {
     let (mut prefix, mut unused) = (Vec::new(), lookup.conditions.len());
     // A string literal is not base64, so SQL cannot give a key of bytes here.
     for (at, field) in key.iter().enumerate().take_while(|(_, field)| field.ty != Type::Bytes) {
-        let compares = |c: &&Condition| c.operator == "=" && index_of(key, &c.column) == Some(at);
+        let compares = |c: &&Condition| index_of(key, &c.column) == Some(at);
         let Some(Condition { value, .. }) = lookup.conditions.iter().find(compares) else { break };
         prefix.extend(encode(field, value).map_err(|e| needs_local_engine(e.message()))?);
         unused -= 1;
     }
 
-    if unused > 0 || !lookup.key.is_empty() {
+    if unused > 0 {
         let names: Vec<_> = key.iter().map(|field| field.name.as_str()).collect();
         return Err(needs_local_engine(format!(
             "a pull query takes only equalities on the leading columns of the key ({})",

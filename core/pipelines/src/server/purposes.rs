@@ -14,10 +14,10 @@ use wellhead_broker::extension::Identity;
 
 const CHECK_INTERVAL_MS: i64 = 1_000;
 
-/// Protects the existing topics that an object declares or reads. Returns a line of warning if
+/// Protects the existing topics that an object declares or reads. Returns a warning if
 /// retention still applies to a table, and one for each table that a new query or sink reads, whose
 /// topic has lost records.
-pub fn protect_topics(session: &Session<'_>, object: &Object) -> Result<String> {
+pub fn protect_topics(session: &Session<'_>, object: &Object) -> Result<Vec<String>> {
     let mut warnings = Vec::new();
     for (topic, purpose) in uses(object) {
         let host = &session.node.host;
@@ -26,7 +26,7 @@ pub fn protect_topics(session: &Session<'_>, object: &Object) -> Result<String> 
         }
     }
     warnings.extend(expired_inputs(session, object)?);
-    Ok(warnings.iter().fold(String::new(), |lines, warning| lines + "\nWarning: " + warning))
+    Ok(warnings)
 }
 
 /// What the object uses each of its topics for.

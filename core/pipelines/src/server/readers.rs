@@ -35,7 +35,7 @@ pub fn check_refill(session: &Session<'_>, writers: &[&Impact]) -> Result<Option
     let reset = "reset those that keep totals, with `wellhead streams reset`";
     if writers.iter().any(|writer| writer.object.edit.backfill == Some(true)) {
         return Ok(Some(format!(
-            "Warning: the groups that read {topic} ({names}) get its rows twice: {reset}"
+            "the groups that read {topic} ({names}) get its rows twice: {reset}"
         )));
     }
     Err(writers[0].refusal(format!(

@@ -32,7 +32,7 @@ pub fn rebuild(session: &Session<'_>, request: &Rebuild) -> Result<Vec<String>> 
     if !queries.is_empty() && !is_retry {
         let report =
             on_planner_thread(session, &|| rebuild_queries(session, request, &queries, false))?;
-        lines.extend(report.message.lines().map(str::to_owned));
+        lines.extend(report.report().lines().map(str::to_owned));
     }
     for reader in kept.iter().filter(|reader| session.may_manage(reader)) {
         let (kind, name) = (reader.kind(), &reader.name);
@@ -71,7 +71,7 @@ pub fn prepare_restore(session: &Session<'_>, request: &Rebuild) -> Result<Vec<S
         if !request.is_dry_run {
             return Err(try_again("the queries have not stopped yet"));
         }
-        lines.extend(report.message.lines().map(str::to_owned));
+        lines.extend(report.report().lines().map(str::to_owned));
     }
     let sinks = sinks.iter().filter(|sink| session.may_manage(sink));
     lines.extend(sinks.map(|sink| format!("the sink {} writes the records again", sink.name)));
@@ -117,10 +117,10 @@ fn rebuild_queries(
         request: &Execute { request_id: request.request_id, ..Execute::default() },
         is_edited: true,
     };
-    let mut lines = Vec::new();
+    let mut warnings = Vec::new();
     for query in queries.iter().filter(|_| !is_restore) {
         session.check_may_manage(query)?;
-        lines.extend(recompile(&mut cascade, query)?);
+        warnings.extend(recompile(&mut cascade, query)?);
     }
 
     for query in queries {
@@ -136,13 +136,13 @@ fn rebuild_queries(
 
     let all: Vec<_> = session.catalog.jobs().map(|(object, _)| object.id).collect();
     let (jobs, report) = replace::assess(&cascade, &all).map_err(to_error)?;
-    lines.push(summary(&jobs, if is_restore { "restored" } else { "new" }));
-    lines.extend(report.warnings);
+    let message = summary(&jobs, if is_restore { "restored" } else { "new" });
+    warnings.extend(report.warnings);
     if !request.is_dry_run {
         let objects = replace::changed_objects(&cascade, jobs, &queries[0].name)?;
         commit(session, objects, request.request_id)?;
     }
-    Ok(Executed::message(lines.join("\n")))
+    Ok(Executed::message(message).with_warnings(warnings))
 }
 
 /// Stages a query and its dependents with the topic's new schema. Returns warnings. A classic one

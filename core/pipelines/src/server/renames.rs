@@ -25,9 +25,9 @@ pub fn record(node: &Node, job: &mut Impact) -> Result<()> {
     Ok(())
 }
 
-/// Refuses a reader for which a renamed column would be null. Returns lines about other edits.
-pub fn check_reader(session: &Session<'_>, new: &Object) -> Result<String> {
-    let (old, mut lines) = (session.catalog.get(new.id), Vec::new());
+/// Refuses a reader for which a renamed column would be null. Returns warnings about other edits.
+pub fn check_reader(session: &Session<'_>, new: &Object) -> Result<Vec<String>> {
+    let (old, mut warnings) = (session.catalog.get(new.id), Vec::new());
     let writers = session.catalog.live().filter(|o| o.edit.has_stale_rows && o.kind() != "table");
     for writer in writers.filter(|writer| session.is_visible(writer)) {
         let Some(topic) = writer.output_topic().filter(|topic| reads(new, topic)) else { continue };
@@ -47,13 +47,13 @@ pub fn check_reader(session: &Session<'_>, new: &Object) -> Result<String> {
                 new.name
             )));
         } else if old.is_none_or(|old| !reads(old, topic)) {
-            lines.push(format!(
-                "\nWarning: {topic} has rows of an earlier definition, in which new columns are \
+            warnings.push(format!(
+                "{topic} has rows of an earlier definition, in which new columns are \
                  null. {remedy}"
             ));
         }
     }
-    Ok(lines.concat())
+    Ok(warnings)
 }
 
 fn reads(reader: &Object, topic: &str) -> bool {

@@ -12,7 +12,7 @@ use crate::edit::impact::{self, Action, Edit, Impact, checked_plan};
 use crate::edit::obstacle::Refusal;
 use crate::edit::report::{Report, describe};
 use crate::edit::sequence;
-use crate::protocol::{Execute, random_id};
+use crate::protocol::{Execute, Executed, random_id};
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::ClientAccess;
 use wellhead_session::identity::is_same_definition;
@@ -44,7 +44,7 @@ pub fn is_edited(old: Option<&Object>, new: &Object) -> bool {
     })
 }
 
-/// Returns the objects to commit, beginning with the statement's own, and its message.
+/// Returns the objects to commit, beginning with the statement's own, and its report.
 /// The rest of the script computes tables from the streams in `feeding`.
 pub fn plan(
     session: &Session<'_>,
@@ -52,7 +52,7 @@ pub fn plan(
     old: Option<&Object>,
     new: &Object,
     feeding: &[ObjectId],
-) -> Result<(Vec<Object>, String)> {
+) -> Result<(Vec<Object>, Executed)> {
     let mut new = new.clone();
     new.edit.has_stale_rows |= old.is_some_and(|old| recovers_rows(session, old, &new));
     let is_edited = is_edited(old, &new);
@@ -64,8 +64,10 @@ pub fn plan(
     })?;
     let verb = if old.is_some() { "Replaced" } else { "Created" };
     let title = format!("{verb} {} {}", new.kind(), new.name);
-    let lines = [vec![title], report.fates, report.warnings, warnings].concat();
-    Ok((changed_objects(&cascade, jobs, &new.name)?, lines.join("\n")))
+    let lines = [vec![title], report.fates].concat();
+    let executed =
+        Executed::message(lines.join("\n")).with_warnings([report.warnings, warnings].concat());
+    Ok((changed_objects(&cascade, jobs, &new.name)?, executed))
 }
 
 /// Whether the edit asks for the rows that were dropped, or that the former budget has left out. No
@@ -262,5 +264,5 @@ pub fn check_lookups(
             .replay_caveat(&query.application(), plan)?
             .map(|cause| format!("change, because {cause}")),
     };
-    Ok(warning.map(|text| format!("Warning: the earlier rows of {name} may {text}")))
+    Ok(warning.map(|text| format!("the earlier rows of {name} may {text}")))
 }

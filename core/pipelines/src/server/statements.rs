@@ -33,7 +33,10 @@ const KEY_INDEX: [(&str, &str); 2] =
 pub fn execute(session: &Session<'_>, request: &Execute) -> Result<Executed> {
     if let Some(done) = session.catalog.all().find(|o| o.revision == request.request_id) {
         session.check_may_manage(done)?;
-        return Ok(changed(done, format!("Applied the statement to {}", done.name)));
+        return Ok(changed(
+            done,
+            Executed::message(format!("Applied the statement to {}", done.name)),
+        ));
     }
     if request.text.len() > UNAUTHORIZED_BYTES_MAX {
         session.authorize_cluster(Operation::Create)?;
@@ -66,7 +69,7 @@ pub fn dry_run(session: &Session<'_>, text: &str, files: &[Files]) -> Result<Exe
             let execution = Execution::new(&session, &request, parsed);
             let executed = execution.run().map_err(|e| parsed.position.annotate(&e))?;
             effect = effect.or(executed.effect);
-            lines.push(executed.message);
+            lines.push(executed.report());
             updated.extend(executed.updated);
             execution.staged.take().iter().for_each(|object| session.stage(object));
         }
@@ -74,7 +77,7 @@ pub fn dry_run(session: &Session<'_>, text: &str, files: &[Files]) -> Result<Exe
     })
 }
 
-/// A text without the clause of its dialect is classic, from a client of an earlier release.
+/// A text without the clause of its dialect would be stored as classic.
 fn parse_request(text: &str) -> Result<Vec<Parsed>> {
     if !wellhead_sql::is_postgres(text) {
         let why = "the classic dialect was removed: run PostgreSQL's SQL on a connection";
@@ -161,8 +164,8 @@ impl<'a> Execution<'a> {
             Statement::Resume(name) => self.set_desired(name, DesiredState::Running, "Resumed"),
             Statement::Recover { name, action } => {
                 let (mut object, id) = (self.managed(name)?.clone(), self.request.request_id);
-                let message = dead_letters::apply(session, &mut object, action.clone(), id)?;
-                self.commit(object, message)
+                let executed = dead_letters::apply(session, &mut object, action.clone(), id)?;
+                self.commit_all(vec![object], executed)
             }
 
             Statement::DryRun(_) => self.explain(),
@@ -183,7 +186,7 @@ impl<'a> Execution<'a> {
         let mut session = self.session.clone();
         session.is_dry_run = true;
         let execution = Execution::new(&session, self.request, self.parsed);
-        let mut message = execution.create()?.message;
+        let mut message = execution.create()?.report();
         if let Some(object) = execution.staged.take().first() {
             message = format!("{}\nDry run: {message}", show::topology(object)?);
         }
@@ -194,16 +197,15 @@ impl<'a> Execution<'a> {
         let session = self.session;
         session.authorize_cluster(Operation::Create)?;
         session.node.host.check_owner(session.caller)?;
-        let (mut object, partitions, warning) =
+        let (mut object, partitions, mut warnings) =
             match compile::compile(session, self.request, self.parsed, None)? {
                 Compiled::Exists(name) => {
                     return Ok(Executed::message(format!("{name} already exists")));
                 }
-                Compiled::New { object, partitions, warning } => (*object, partitions, warning),
+                Compiled::New { object, partitions, warnings } => (*object, partitions, warnings),
             };
 
         let (name, kind) = (object.name.clone(), object.kind());
-        let warning = warning.map_or_default(|warning| format!("\n{warning}"));
         let old = session.catalog.get(object.id);
         if old.is_some_and(|old| replace::is_unchanged(old, &object)) {
             let (state, effect) = if self.request.updated.contains(&name) {
@@ -211,8 +213,9 @@ impl<'a> Execution<'a> {
             } else {
                 ("is unchanged", Effect::Unchanged)
             };
-            let warning = warning + &protect_topics(session, &object)?;
-            return Ok(Executed::message(format!("{name} {state}{warning}")).with_effect(effect));
+            warnings.extend(protect_topics(session, &object)?);
+            let executed = Executed::message(format!("{name} {state}")).with_warnings(warnings);
+            return Ok(executed.with_effect(effect));
         }
 
         await_drops(session, &object)?;
@@ -238,20 +241,23 @@ impl<'a> Execution<'a> {
         let declared = object.topic().filter(|_| object.job.is_none() && is_created);
         let declared = declared.map(str::to_owned);
         object.created_topics.extend(declared);
-        let warning = warning
-            + &renames::check_reader(session, &object)?
-            + &diamond_warning(session, &object)
-            + &partitions_warning(session, &object, partitions)?;
+        warnings.extend(renames::check_reader(session, &object)?);
+        warnings.extend(diamond_warning(session, &object));
+        warnings.extend(partitions_warning(session, &object, partitions)?);
 
         let replaces_inferred_schema = object.job.is_none()
             && object.topic() == Some(&name)
             && session.dependent_of(&object).is_some();
-        let (objects, message) = match old {
+        let (objects, mut executed) = match old {
             Some(old) => self.plan_edit(Some(old), &object)?,
             None if replaces_inferred_schema => self.plan_edit(None, &object)?,
-            None => (vec![object], format!("Created {} {name}", noun(self.parsed).unwrap_or(kind))),
+            None => {
+                let noun = noun(self.parsed).unwrap_or(kind);
+                (vec![object], Executed::message(format!("Created {noun} {name}")))
+            }
         };
-        let warning = warning + &protect_topics(session, &objects[0])?;
+        executed.warnings.extend(warnings);
+        executed.warnings.extend(protect_topics(session, &objects[0])?);
 
         let history_ms = declared_history_ms(&self.parsed.statement);
         if let Some(mut topic) = missing.filter(|_| !session.is_dry_run) {
@@ -270,11 +276,11 @@ impl<'a> Execution<'a> {
         }
 
         let effect = if old.is_some() { Effect::Replaced } else { Effect::Other };
-        Ok(self.commit_all(objects, message + &warning)?.with_effect(effect))
+        Ok(self.commit_all(objects, executed)?.with_effect(effect))
     }
 
     /// An edit takes effect only if the definitions that follow it are accepted too.
-    fn plan_edit(&self, old: Option<&Object>, new: &Object) -> Result<(Vec<Object>, String)> {
+    fn plan_edit(&self, old: Option<&Object>, new: &Object) -> Result<(Vec<Object>, Executed)> {
         let planned = replace::plan(self.session, self.request, old, new, &[])?;
         if self.is_lookahead || !replace::is_edited(old, new) {
             return Ok(planned);
@@ -360,10 +366,10 @@ impl<'a> Execution<'a> {
         cascade: bool,
     ) -> Result<Executed> {
         let Some(object) = object else {
-            return Ok(Executed::message(drops::not_declared(self.session, name)));
+            return Ok(drops::not_declared(self.session, name));
         };
         let (objects, message) = drops::with_data(self.session, object, delete, cascade)?;
-        self.commit_all(objects, message)
+        self.commit_all(objects, Executed::message(message))
     }
 
     /// Runs the table's own statement again, with one more column.
@@ -416,31 +422,31 @@ impl<'a> Execution<'a> {
     }
 
     fn commit(&self, object: Object, message: String) -> Result<Executed> {
-        self.commit_all(vec![object], message)
+        self.commit_all(vec![object], Executed::message(message))
     }
 
     /// The first object is the statement's own, which a retry finds by its revision.
-    fn commit_all(&self, mut objects: Vec<Object>, message: String) -> Result<Executed> {
+    fn commit_all(&self, mut objects: Vec<Object>, executed: Executed) -> Result<Executed> {
         let Session { node, caller, version: base, is_dry_run, .. } = self.session;
         let dependents = objects[1..].iter().filter(|object| !object.is_dropped());
         let updated = dependents.map(|object| object.name.clone()).collect();
         if *is_dry_run {
             self.staged.replace(objects);
-            return Ok(Executed { updated, ..Executed::message(message) });
+            return Ok(Executed { updated, ..executed });
         }
         let object = Box::new(Object { revision: self.request.request_id, ..objects.remove(0) });
         objects.iter_mut().for_each(|dependent| dependent.revision = !object.revision);
-        let executed = Executed { updated, ..changed(&object, message) };
+        let executed = Executed { updated, ..changed(&object, executed) };
         let request = NodeRequest::Commit { base: *base, object, dependents: objects };
         node.call::<()>(node.leader()?, &request, REQUEST_TIMEOUT)?;
-        tracing::info!("{}: {}", caller.principal(), executed.message.escape_debug());
+        tracing::info!("{}: {}", caller.principal(), executed.report().escape_debug());
         node.heartbeat.set();
         Ok(executed)
     }
 }
 
-fn changed(object: &Object, message: String) -> Executed {
-    Executed { pending: object.needs_node().then_some(object.id), ..Executed::message(message) }
+fn changed(object: &Object, executed: Executed) -> Executed {
+    Executed { pending: object.needs_node().then_some(object.id), ..executed }
 }
 
 /// What a statement calls its object, if that may not be its kind.

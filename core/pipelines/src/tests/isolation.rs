@@ -1,7 +1,7 @@
 //! ACLs, budgets, paths and secrets: a query cannot do more than its owner, nor hurt the node.
 
+use super::statements::execute_request;
 use super::*;
-use crate::catalog::to_json;
 use crate::server::FULL_DISK;
 use serde_json::json;
 use wellhead_broker::extension::{CLUSTER, Kind, Operation};
@@ -78,7 +78,7 @@ fn a_query_has_the_current_acls_of_its_creator() {
     assert_eq!(code, Code::TOPIC_AUTHORIZATION_FAILED);
     allow(&root, "bob", Operation::Read, "totals");
     assert_eq!(bob.column("SELECT * FROM totals", "n"), [1]);
-    let as_node = br#"{"v1":{"sync":{"known":{"session":0,"changes":0}}}}"#;
+    let as_node = br#"{"v2":{"sync":{"known":{"session":0,"changes":0}}}}"#;
     assert_eq!(
         bob.admin.extension_request(as_node, TIMEOUT).unwrap_err().code,
         Code::INVALID_REQUEST
@@ -179,9 +179,7 @@ fn the_server_opens_only_its_own_registry_and_stores_no_secret() {
     std::fs::write(&path, schema.to_string()).unwrap();
     let text = declare(format!("schema_file = '{}'", path.display()));
     let sent = root.connection.lock().with_dialect(&text);
-    let request = json!({"text": sent, "files": {}, "request_id": 1, "is_retry": false});
-    let body = to_json(&json!({"v1": {"execute": request}}));
-    let refused = root.admin.extension_request(body.as_bytes(), TIMEOUT).unwrap_err();
+    let refused = root.send(&execute_request(&sent, 1)).unwrap_err();
     assert_eq!(refused.code, Code::POLICY_VIOLATION);
     root.run(&text);
     assert_eq!(root.column("DESCRIBE s", "column"), ["n"]);

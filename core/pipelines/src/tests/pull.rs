@@ -4,14 +4,15 @@ use super::*;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::json;
 use wellhead_client::admin::NewTopic;
+use wellhead_session::Notice;
 use wellhead_session::stored::protocol::{self, ClientRequest, Condition, FoundRows, Lookup};
+use wellhead_session::stored::response::{decode as decode_response, encode_request};
 use wellhead_streams::Schema;
 use wellhead_streams::state::rows::{Layout, decode};
 
 fn lookup(table: &str, key: &[(&str, Value)]) -> Lookup {
     let condition = |(column, value): &(&str, Value)| Condition {
         column: (*column).to_owned(),
-        operator: "=".to_owned(),
         value: value.clone(),
     };
     let conditions = key.iter().map(condition).collect();
@@ -33,19 +34,18 @@ impl User {
     }
 
     fn send_lookup(&self, lookup: Lookup) -> Result<(Value, String)> {
-        let (request, mut response) =
-            (protocol::encode(&ClientRequest::Lookup(lookup)), Ok(vec![]));
+        let (request, mut response) = (encode_request(&ClientRequest::Lookup(lookup)), Ok(vec![]));
         until("the table", || {
-            response = self.admin.extension_request(&request, TIMEOUT);
+            response = decode_response(self.admin.extension_request(&request, TIMEOUT));
             !response.as_ref().is_err_and(|e| e.code == Code::COORDINATOR_LOAD_IN_PROGRESS)
         });
 
-        let FoundRows { fields, rows, warning, .. } = protocol::decode(&response?)?;
+        let FoundRows { fields, rows, warnings, .. } = protocol::decode(&response?)?;
         let rows: Vec<_> = rows.iter().map(|row| BASE64_STANDARD.decode(row).unwrap()).collect();
         let types: Vec<_> = fields.iter().map(|field| field.ty.clone()).collect();
         let columns = decode(&types, rows.iter().map(|row| Some(&row[..])), Layout::Plain)?;
         let chunk = Chunk::new(Schema::new(fields, 0)?, columns, vec![0; rows.len()]);
-        Ok((json_rows(&[chunk]), warning))
+        Ok((json_rows(&[chunk]), Notice::lines(&warnings).join("\n")))
     }
 }
 
@@ -89,19 +89,6 @@ fn equalities_select_a_key_or_a_prefix_and_other_conditions_need_a_scan() {
 }
 
 /// Ignoring a part of such a request would return wrong rows.
-#[test]
-fn a_range_or_a_list_of_values_from_an_earlier_client_is_refused() {
-    let directory = tempfile::tempdir().unwrap();
-    let (_broker, user) = open(directory.path(), &[]);
-    user.run("CREATE TABLE t (k int KEY, v int)");
-    let mut range = lookup("t", &[("k", json!(1))]);
-    range.conditions[0].operator = "<".to_owned();
-    for request in [range, Lookup { key: vec![json!(1)], ..lookup("t", &[]) }] {
-        let e = user.send_lookup(request).unwrap_err();
-        assert!(e.message().contains("takes only equalities"), "{e}");
-    }
-}
-
 #[test]
 fn windowed_and_keyless_tables_are_looked_up_with_a_warning_while_paused() {
     let directory = tempfile::tempdir().unwrap();

@@ -2,9 +2,11 @@
 
 use super::*;
 use crate::catalog::to_json;
+use crate::protocol::Execute;
 use serde_json::json;
 use wellhead_base::env::Rng;
 use wellhead_session::identity::is_same_definition;
+use wellhead_session::stored::response;
 use wellhead_sql::parse::SimpleSelect;
 
 #[test]
@@ -103,13 +105,14 @@ fn views_and_computed_columns_are_stored() {
     user.run("DROP TABLE totals; DROP VIEW large");
 }
 
-fn execute_request(text: &str, request_id: u64) -> Value {
-    json!({"execute": {"text": text, "files": {}, "request_id": request_id, "is_retry": false}})
+pub(super) fn execute_request(text: &str, request_id: u64) -> Value {
+    json!({"execute": Execute { text: text.to_owned(), request_id, ..Execute::default() }})
 }
 
 impl User {
-    fn send(&self, request: &Value) -> Result<Vec<u8>> {
-        self.admin.extension_request(to_json(&json!({ "v1": request })).as_bytes(), TIMEOUT)
+    pub(super) fn send(&self, request: &Value) -> Result<Vec<u8>> {
+        let body = to_json(&json!({ "v2": request }));
+        response::decode(self.admin.extension_request(body.as_bytes(), TIMEOUT))
     }
 }
 
@@ -123,7 +126,6 @@ fn a_repeated_request_is_applied_once() {
     assert_eq!(sent, [true, true, false]);
 }
 
-/// Up to release 0.5, a client sent classic text without the clause of a dialect.
 #[test]
 fn a_classic_request_is_refused() {
     let directory = tempfile::tempdir().unwrap();

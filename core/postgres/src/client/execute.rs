@@ -137,7 +137,7 @@ impl Client<'_> {
         if std::mem::take(&mut self.backend.has_new_settings) {
             self.apply_settings();
         }
-        written.warnings.iter().for_each(|text| self.socket.send(&error::warning(text)));
+        written.warnings.iter().for_each(|w| self.socket.send(&error::warning(&w.to_string())));
         effect.notice.iter().for_each(|text| self.socket.send(&error::notice(text)));
         Ok((effect, written))
     }

@@ -23,6 +23,7 @@ use store::{Current, Written};
 use table::Table;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Code, Error, Result};
+use wellhead_expr::notice::Notice;
 use wellhead_sql::parse::quoted;
 use wellhead_sql::plan::{arguments, conjuncts};
 use wellhead_sql::syntax::{
@@ -42,7 +43,7 @@ pub(crate) struct Execution<'a> {
     pub connection: &'a mut Connection,
     pub change: &'a Change,
     pub keep_waiting: &'a mut dyn FnMut() -> bool,
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Notice>,
 }
 
 impl Execution<'_> {

@@ -3,11 +3,10 @@
 use super::definitions::sql_catalog;
 use super::protocol::{
     self, ClientRequest, Definitions, Effect, Execute, Executed, FoundRows, Lookup, ObjectId,
-    Projection, QueryState, ReadWarnings, Rebuild, Status, out_of_date,
+    Projection, QueryState, ReadWarnings, Rebuild, Status,
 };
 use super::script::{self, parse_script, read_files};
 use super::{StatementResult, pull, response};
-use crate::compat::server_text::staleness_of;
 use crate::connection::{interrupted, note_change};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
@@ -17,6 +16,7 @@ use wellhead_base::lock::Mutex;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::Admin;
 use wellhead_client::event_store::Version;
+use wellhead_expr::notice::Notice;
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams::{registry, sql};
 
@@ -174,7 +174,7 @@ impl Client {
     pub fn catch_up(&self, timeout: Duration) -> Result<Vec<String>> {
         let deadline = Deadline::after(timeout);
         self.catch_up_queries(None, deadline)?;
-        Ok(self.fetch_warnings(None, deadline)?.lines)
+        Ok(Notice::lines(&self.fetch_warnings(None, deadline)?.notices))
     }
 
     /// Waits until a projection has committed the results of an event store's version. Later reads
@@ -212,22 +212,22 @@ impl Client {
     }
 
     /// Waits for the queries that feed these topics. Returns the warnings for their reader.
-    pub(crate) fn prepare_read(&self, topics: &BTreeSet<String>, timeout: Duration) -> Vec<String> {
+    pub(crate) fn prepare_read(&self, topics: &BTreeSet<String>, timeout: Duration) -> Vec<Notice> {
         let warnings = self.await_writers(topics, Deadline::after(timeout));
-        warnings.unwrap_or_else(|e| vec![out_of_date(e.message())])
+        warnings.unwrap_or_else(|e| vec![Notice::stale(e.message())])
     }
 
     /// The warnings for a reader that does not wait for queries. It needs no catalog, so it gets
     /// none from a cluster that cannot tell.
     #[doc(hidden)]
-    pub fn read_warnings(&self, topics: &BTreeSet<String>, timeout: Duration) -> Vec<String> {
+    pub fn read_warnings(&self, topics: &BTreeSet<String>, timeout: Duration) -> Vec<Notice> {
         let deadline = Deadline::after(timeout.min(STATUS_WAIT));
-        self.fetch_warnings(Some(topics), deadline).unwrap_or_default().lines
+        self.fetch_warnings(Some(topics), deadline).unwrap_or_default().notices
     }
 
-    fn await_writers(&self, topics: &BTreeSet<String>, deadline: Deadline) -> Result<Vec<String>> {
+    fn await_writers(&self, topics: &BTreeSet<String>, deadline: Deadline) -> Result<Vec<Notice>> {
         self.catch_up_queries(Some(topics.clone()), deadline)?;
-        Ok(self.settled_warnings(topics, deadline)?.lines)
+        Ok(self.settled_warnings(topics, deadline)?.notices)
     }
 
     /// Like `prepare_read`, but waits for any backlog, and fails if a query is stopped.
@@ -236,7 +236,7 @@ impl Client {
         topics: &BTreeSet<String>,
         timeout: Duration,
         keep_waiting: &mut dyn FnMut() -> bool,
-    ) -> Result<Vec<String>> {
+    ) -> Result<Vec<Notice>> {
         let upstream = ClientRequest::Upstream(Some(topics.clone()));
         for id in self.call::<Vec<ObjectId>>(upstream, Deadline::after(timeout))? {
             let catch_up = || self.call(ClientRequest::CatchUp(id), Deadline::after(CATCH_UP_WAIT));
@@ -275,7 +275,7 @@ impl Client {
         });
         let found: FoundRows =
             local.or_else(|| self.call(request, Deadline::after(timeout)).ok())?;
-        let is_current = found.warning.lines().all(|line| staleness_of(line).is_none());
+        let is_current = !found.warnings.iter().any(Notice::is_stale);
         let is_right = is_current && pull::needs_no_conversion(lookup, &found);
         StatementResult::from_lookup(found).ok().filter(|_| is_right)
     }
@@ -301,10 +301,7 @@ impl Client {
         topics: Option<&BTreeSet<String>>,
         deadline: Deadline,
     ) -> Result<ReadWarnings> {
-        match self.call(ClientRequest::ReadWarnings(topics.cloned()), deadline) {
-            Err(e) if e.code == Code::INVALID_REQUEST => Ok(ReadWarnings::default()),
-            warnings => warnings,
-        }
+        self.call(ClientRequest::ReadWarnings(topics.cloned()), deadline)
     }
 
     fn catch_up_queries(&self, topics: Option<BTreeSet<String>>, deadline: Deadline) -> Result<()> {
@@ -330,7 +327,7 @@ impl Client {
         updated.append(&mut executed.updated);
         *self.updated.lock() = (at, updated);
         let pending = executed.pending.and_then(|id| self.await_node(id, request_id, deadline));
-        let has_details = executed.message.lines().count() > 1;
+        let has_details = executed.message.lines().count() > 1 || !executed.warnings.is_empty();
         let is_notable =
             pending.is_some() || has_details || executed.effect == Some(Effect::Replaced);
         if let Some(Status { state, error, .. }) = pending {
@@ -405,10 +402,10 @@ impl Client {
     }
 }
 
-fn unless_stopped(ReadWarnings { lines, is_transient }: ReadWarnings) -> Result<Vec<String>> {
-    match lines.iter().find_map(|line| staleness_of(line)) {
-        Some(why) if !is_transient => Err(stale(why)),
-        _ => Ok(lines),
+fn unless_stopped(ReadWarnings { notices, is_transient }: ReadWarnings) -> Result<Vec<Notice>> {
+    match notices.iter().find(|notice| notice.is_stale()) {
+        Some(stopped) if !is_transient => Err(stale(&stopped.text)),
+        _ => Ok(notices),
     }
 }
 

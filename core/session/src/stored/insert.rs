@@ -1,7 +1,7 @@
 //! Appends rows. The client encodes them, and a node writes them.
 
-use super::Client;
-use super::protocol::{self, ClientRequest, InsertedRecord};
+use super::protocol::{ClientRequest, InsertedRecord};
+use super::{Client, response};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use std::time::Duration;
 use wellhead_base::props::purpose::Purpose;
@@ -42,7 +42,9 @@ impl Client {
         for records in batches {
             let count = records.len();
             let request = ClientRequest::Produce { topic: topic.to_owned(), records };
-            let sent = self.admin.extension_request(&protocol::encode(&request), timeout);
+            let sent = response::decode(
+                self.admin.extension_request(&response::encode_request(&request), timeout),
+            );
             sent.map_err(|e| match written {
                 0 => e,
                 _ => e.reworded(format!("{}. The first {written} rows are stored", e.message())),

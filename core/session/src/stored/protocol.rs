@@ -4,6 +4,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::{Code, Error, Result};
+use wellhead_expr::notice::Notice;
 use wellhead_streams::Field;
 use wellhead_streams::logical::SqlType;
 
@@ -35,7 +36,7 @@ pub fn to_json(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("the catalog and the protocol are plain data")
 }
 
-/// Every body is `{"v1": ...}`. Fields may be added within a version.
+/// A response, or a request between nodes. Fields may be added within a version.
 #[derive(Serialize, Deserialize)]
 struct Versioned<T> {
     v1: T,
@@ -100,14 +101,13 @@ pub enum ClientRequest {
     Upstream(Option<BTreeSet<String>>),
     CatchUp(ObjectId),
     /// Returns the [`ReadWarnings`] of these topics (null: of the caller's stopped queries).
-    /// Release 0.4 refuses it.
     ReadWarnings(Option<BTreeSet<String>>),
-    /// Returns the lines of a report. Release 0.3 refuses it.
+    /// Returns the lines of a report.
     Rebuild(Rebuild),
     /// The same for a topic that is about to be restored. Only a dry run has a report.
     PrepareRestore(Rebuild),
     /// Returns the ids of the queries that carry an event to a projection, upstream first, once
-    /// they can read it. Earlier releases refuse it.
+    /// they can read it.
     ProjectionQueries(Projection),
     /// Waits until one of them has committed its current input. Returns false if it is gone.
     AwaitProjection {
@@ -147,28 +147,24 @@ pub struct Execute {
     /// Whether an earlier attempt may have been committed.
     pub is_retry: bool,
     /// The definitions that directly follow a replacement in its script.
-    #[serde(default)]
     pub following: Vec<(String, Files)>,
     /// Their lines and columns.
-    #[serde(default)]
     pub following_positions: Vec<(u64, u64)>,
     /// `Executed::updated` of the script's earlier statements.
-    #[serde(default)]
     pub updated: Vec<String>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
 pub struct Executed {
     pub message: String,
+    pub warnings: Vec<String>,
     pub columns: Vec<Field>,
     pub rows: Vec<serde_json::Value>,
     /// The object whose node has yet to act on the statement.
     pub pending: Option<ObjectId>,
     /// The other objects that the statement has changed.
-    #[serde(default)]
     pub updated: Vec<String>,
     /// For a dry run, that of its first statement.
-    #[serde(default)]
     pub effect: Option<Effect>,
 }
 
@@ -185,6 +181,15 @@ pub enum Effect {
 impl Executed {
     pub fn message(message: String) -> Executed {
         Executed { message, effect: Some(Effect::Other), ..Executed::default() }
+    }
+
+    pub fn with_warnings(self, warnings: Vec<String>) -> Executed {
+        Executed { warnings, ..self }
+    }
+
+    /// The message, with a line for each warning.
+    pub fn report(&self) -> String {
+        self.warnings.iter().fold(self.message.clone(), |text, next| text + "\nWarning: " + next)
     }
 
     pub fn with_effect(self, effect: Effect) -> Executed {
@@ -212,8 +217,6 @@ pub struct Lookup {
     pub table: String,
     /// Empty for all.
     pub columns: Vec<String>,
-    /// Always empty. A node of release 0.5 requires the field.
-    pub key: Vec<serde_json::Value>,
     pub conditions: Vec<Condition>,
     pub limit: Option<usize>,
     /// Whether the result must reflect everything that was committed before the request.
@@ -224,45 +227,27 @@ pub struct Lookup {
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Condition {
     pub column: String,
-    /// Always `=`. A node of release 0.5 requires the field.
-    pub operator: String,
     pub value: serde_json::Value,
 }
 
 #[derive(Serialize, Deserialize)]
 pub struct FoundRows {
     pub fields: Vec<Field>,
-    /// The SQL type of each field. Release 0.3 sends none.
-    #[serde(default)]
+    /// The SQL type of each field.
     pub types: Vec<SqlType>,
     /// The indexes of the requested columns.
     pub projection: Vec<usize>,
     /// Whole rows in the changelogs' encoding, as base64. JSON would lose NaN and long decimals.
     pub rows: Vec<String>,
-    pub warning: String,
+    pub warnings: Vec<Notice>,
 }
 
 /// What the reader of a topic must know, such as that its query is paused.
 #[derive(Default, Serialize, Deserialize)]
 pub struct ReadWarnings {
-    pub lines: Vec<String>,
+    pub notices: Vec<Notice>,
     /// Whether waiting may help: a query is starting or behind, and none is stopped.
     pub is_transient: bool,
-}
-
-const INCOMPLETE: &str = "the result may be incomplete: ";
-
-pub fn incomplete(why: &str) -> String {
-    format!("{INCOMPLETE}{why}")
-}
-
-/// Whether [`incomplete`] has worded this warning.
-pub fn is_incomplete(warning: &str) -> bool {
-    warning.starts_with(INCOMPLETE)
-}
-
-pub fn out_of_date(why: &str) -> String {
-    format!("the result may be out of date: {why}")
 }
 
 /// What a node observes of a query.

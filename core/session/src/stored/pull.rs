@@ -16,7 +16,7 @@ use wellhead_streams::{Expr, Scalar};
 pub fn parse(statement: &str) -> Option<Lookup> {
     let SimpleSelect { columns, table, filter, limit } = SimpleSelect::parse(statement)?;
     let conditions = conditions(&filter?)?;
-    Some(Lookup { table, columns, conditions, limit, ..Lookup::default() })
+    Some(Lookup { table, columns, conditions, limit, fresh: false })
 }
 
 pub fn key_lookup(parsed: &Parsed) -> Option<Lookup> {
@@ -59,5 +59,5 @@ fn condition(column: &Expr, literal: &Expr) -> Option<Condition> {
         Scalar::String(value) => Value::from(value.as_str()),
         _ => return None,
     };
-    Some(Condition { column: column.clone(), operator: "=".to_owned(), value })
+    Some(Condition { column: column.clone(), value })
 }

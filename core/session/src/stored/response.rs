@@ -1,19 +1,25 @@
-//! The errors of the extension API, with their typed causes.
+//! The requests of clients, and their errors with typed causes.
 //!
-//! An error in the API's own framing has only a code and a message. So a client says in its request
-//! that it accepts an error as the body of a successful response, `{"error": ...}`. A client up to
-//! release 0.4 does not say that.
+//! An error in the API's own framing has only a code and a message. So an error travels as the body
+//! of a successful response, `{"error": ...}`.
 
 use super::protocol::{ClientRequest, decode_json, to_json};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use wellhead_base::error::Cause;
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Error, Result, SqlState};
 
 #[derive(Serialize, Deserialize)]
-struct Request<T> {
-    v1: T,
-    #[serde(default)]
-    accepts_error_body: bool,
+#[serde(rename_all = "snake_case")]
+enum Request<T> {
+    V2(T),
+}
+
+/// Releases up to 0.5 send this version, and would misread the definitions and results of today.
+#[derive(Deserialize)]
+struct EarlierRequest {
+    #[serde(rename = "v1")]
+    _body: IgnoredAny,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -22,6 +28,7 @@ enum ErrorBody {
     Error {
         code: i16,
         message: String,
+        state: String,
         has_position: bool,
         names_plan_node: bool,
         /// See `Cause::TableLoading`.
@@ -29,16 +36,19 @@ enum ErrorBody {
     },
 }
 
-pub(super) fn encode_request(request: &ClientRequest) -> Vec<u8> {
-    to_json(&Request { v1: request, accepts_error_body: true }).into_bytes()
+pub fn encode_request(request: &ClientRequest) -> Vec<u8> {
+    to_json(&Request::V2(request)).into_bytes()
 }
 
 /// Answers an encoded request with the result of `handle`.
 pub fn serve(request: &[u8], handle: &dyn Fn(ClientRequest) -> Result<Vec<u8>>) -> Result<Vec<u8>> {
-    let Request { v1, accepts_error_body } = decode_json(request)?;
-    match handle(v1) {
-        Err(e) if accepts_error_body => Ok(encode_error(&e)),
-        result => result,
+    match decode_json(request) {
+        Ok(Request::V2(request)) => Ok(handle(request).unwrap_or_else(|e| encode_error(&e))),
+        Err(_) if decode_json::<EarlierRequest>(request).is_ok() => {
+            let why = "SQL on this cluster needs a client of Wellhead 0.6 or later: upgrade it";
+            Err(Error::new(Code::STATE, why))
+        }
+        Err(e) => Err(e),
     }
 }
 
@@ -50,6 +60,7 @@ fn encode_error(e: &Error) -> Vec<u8> {
     let body = ErrorBody::Error {
         code: e.code.get(),
         message: e.message().to_owned(),
+        state: e.sql_state().code().to_owned(),
         has_position: e.has_position(),
         names_plan_node: e.names_plan_node(),
         offsets_left,
@@ -58,16 +69,19 @@ fn encode_error(e: &Error) -> Vec<u8> {
 }
 
 /// The body of a response, or its error in either form.
-pub(super) fn decode(response: Result<Vec<u8>>) -> Result<Vec<u8>> {
+pub fn decode(response: Result<Vec<u8>>) -> Result<Vec<u8>> {
     let body = response?;
     // Any other body fails to parse at its first key.
-    let Ok(ErrorBody::Error { code, message, has_position, names_plan_node, offsets_left }) =
+    let Ok(ErrorBody::Error { code, message, state, has_position, names_plan_node, offsets_left }) =
         serde_json::from_slice(&body)
     else {
         return Ok(body);
     };
 
     let mut e = Error::new(Code(code), message).naming_plan_node(names_plan_node);
+    if let Some(state) = SqlState::from_code(&state) {
+        e = e.with_state(state);
+    }
     if let Some(offsets_left) = offsets_left {
         e = e.with_cause(Cause::TableLoading { offsets_left });
     }
@@ -77,7 +91,7 @@ pub(super) fn decode(response: Result<Vec<u8>>) -> Result<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::stored::protocol::{self, encode, try_again};
+    use crate::stored::protocol::{encode, try_again};
 
     fn round_trip(request: &[u8], e: &Error) -> Error {
         // The API's framing keeps only the code and the message.
@@ -98,12 +112,15 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_accepts_no_error_body_gets_a_plain_error() {
-        let request = encode_request(&ClientRequest::Definitions);
-        assert!(matches!(protocol::decode(&request), Ok(ClientRequest::Definitions)));
-        assert_eq!(decode(Ok(encode(&"error"))), Ok(encode(&"error")));
+    fn a_client_of_release_0_5_is_told_to_upgrade() {
+        let request = br#"{"v1":"definitions","accepts_error_body":true}"#;
+        let refused = serve(request, &|_| unreachable!("it is refused")).unwrap_err();
+        assert!(refused.message().contains("Wellhead 0.6 or later"), "{refused}");
+        assert_eq!(serve(b"{}", &|_| Ok(Vec::new())).unwrap_err().code, Code::INVALID_REQUEST);
+    }
 
-        let (released, e) = (encode(&ClientRequest::Definitions), try_again("t: 9 offsets left"));
-        assert_eq!(serve(&released, &|_| Err(e.clone())), Err(e.clone()));
+    #[test]
+    fn only_an_error_body_is_an_error() {
+        assert_eq!(decode(Ok(encode(&"error"))), Ok(encode(&"error")));
     }
 }

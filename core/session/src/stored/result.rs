@@ -3,16 +3,18 @@
 use super::protocol::{Executed, FoundRows, to_json};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use wellhead_base::{Code, Error, Result};
+use wellhead_expr::notice::Notice;
 use wellhead_streams::logical::SqlType;
 use wellhead_streams::state::rows::{self, Layout};
 use wellhead_streams::{Chunk, Format, Schema};
 
 /// What the cluster returns for a statement or a pull query.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct StatementResult {
-    /// A status line, or the text of EXPLAIN. With rows it is empty, or a warning about them.
+    /// A status line, or the text of EXPLAIN. With rows it is empty.
     pub message: String,
+    pub warnings: Vec<Notice>,
     pub rows: Option<Chunk>,
     /// The SQL type of each column. Empty if only the physical types are known.
     #[doc(hidden)]
@@ -23,15 +25,14 @@ pub struct StatementResult {
 }
 
 impl StatementResult {
-    pub(super) fn new(message: String, rows: Option<Chunk>, types: Vec<SqlType>) -> Self {
-        StatementResult { message, rows, types, is_notable: false }
-    }
-
     pub(super) fn from_statement(executed: Executed) -> Result<StatementResult> {
-        let Executed { message, columns: fields, rows, .. } = executed;
+        let Executed { message, warnings, columns: fields, rows, .. } = executed;
+        let warnings = warnings.into_iter().map(Notice::from).collect();
+        let result = StatementResult { message, warnings, ..StatementResult::default() };
         if fields.is_empty() {
-            return Ok(StatementResult::new(message, None, Vec::new()));
+            return Ok(result);
         }
+
         let rows: Vec<String> = rows.iter().map(to_json).collect();
         let payloads: Vec<_> = rows.iter().map(|row| Some(row.as_bytes())).collect();
         let decoded = Format::Json.decoder(&fields)?.decode(&payloads);
@@ -39,7 +40,7 @@ impl StatementResult {
             return Err(malformed());
         }
         let chunk = Chunk::new(Schema::new(fields, 0)?, decoded.columns, vec![0; rows.len()]);
-        Ok(StatementResult::new(message, Some(chunk), Vec::new()))
+        Ok(StatementResult { rows: Some(chunk), ..result })
     }
 
     pub(super) fn from_lookup(found: FoundRows) -> Result<StatementResult> {
@@ -53,7 +54,8 @@ impl StatementResult {
         let chunk = Chunk::new(Schema::new(fields, 0)?, columns, vec![0; encoded.len()]);
         let types =
             found.projection.iter().filter_map(|at| found.types.get(*at).cloned()).collect();
-        Ok(StatementResult::new(found.warning, Some(chunk), types))
+        let warnings = found.warnings;
+        Ok(StatementResult { rows: Some(chunk), types, warnings, ..StatementResult::default() })
     }
 }
 

@@ -31,8 +31,6 @@ pub struct ParquetTarget {
     format: FileFormat,
     /// Until the first load, the layout for a new path.
     layout: Layout,
-    /// The sink has asked for `layout`, so a path with another one is an error.
-    requires_layout: bool,
     rng: Rng,
     files: Option<FileWriter>,
     is_probed: bool,
@@ -67,21 +65,7 @@ impl ParquetTarget {
         rng: Rng,
     ) -> ParquetTarget {
         let path = path.to_owned();
-        ParquetTarget {
-            folder,
-            path,
-            format,
-            layout,
-            requires_layout: false,
-            rng,
-            files: None,
-            is_probed: false,
-        }
-    }
-
-    pub fn with_required_layout(mut self, layout: Option<Layout>) -> ParquetTarget {
-        (self.layout, self.requires_layout) = (layout.unwrap_or(self.layout), layout.is_some());
-        self
+        ParquetTarget { folder, path, format, layout, rng, files: None, is_probed: false }
     }
 
     fn log(&self) -> String {
@@ -195,14 +179,7 @@ impl Target for ParquetTarget {
     fn load(&mut self) -> Result<Option<Checkpoint>> {
         self.files = None;
         self.probe()?;
-        let layout = self.find_layout()?;
-        if self.requires_layout && layout != self.layout {
-            return Err(Error::invalid_arg(
-                "the path was created with another layout, and readers cannot mix them: choose \
-                 another path, or remove the option layout",
-            ));
-        }
-        self.layout = layout;
+        self.layout = self.find_layout()?;
         let log = self.log();
         let Some(version) = latest_version(&self.folder.list(&log)?) else {
             return self.check_has_no_files(&log).map(|()| None);

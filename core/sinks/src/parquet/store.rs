@@ -49,9 +49,7 @@ impl Connection for StoreConnection {
         }
         let partitioning = options.parse("partition_by", "'day' or 'hour'", Partitioning::parse)?;
         let format = FileFormat::new(source.columns()?, partitioning)?;
-        let layout =
-            options.parse("layout", "'0.3'", |text| (text == "0.3").then_some(Layout::V1))?;
-        Ok(Arc::new(StorePath { store: self.store.clone(), path, format, layout }))
+        Ok(Arc::new(StorePath { store: self.store.clone(), path, format }))
     }
 }
 
@@ -59,7 +57,6 @@ struct StorePath {
     store: Arc<Store>,
     path: String,
     format: FileFormat,
-    layout: Option<Layout>,
 }
 
 impl Destination for StorePath {
@@ -76,9 +73,13 @@ impl Destination for StorePath {
 
     fn target(&self, io: Io, rng: Rng, _: &Policy, _: &Environment) -> Box<dyn Target> {
         let folder = StoreFolder::new(io, &self.store);
-        let target =
-            ParquetTarget::new(Box::new(folder), &self.path, self.format.clone(), Layout::V2, rng);
-        Box::new(target.with_required_layout(self.layout))
+        Box::new(ParquetTarget::new(
+            Box::new(folder),
+            &self.path,
+            self.format.clone(),
+            Layout::V2,
+            rng,
+        ))
     }
 }
 

@@ -229,7 +229,7 @@ impl MetadataImage {
         match update.level.cmp(&feature.level) {
             std::cmp::Ordering::Equal => Ok(None),
             std::cmp::Ordering::Greater if update.upgrade == UpgradeType::Upgrade => {
-                Ok(Some(self.feature_record(feature.name, update.level)))
+                Ok(Some(Record::Feature { name: feature.name.to_owned(), level: update.level }))
             }
             std::cmp::Ordering::Greater => Err("Can't downgrade to a newer version.".into()),
             std::cmp::Ordering::Less => Err("Can't downgrade the version of this feature without \

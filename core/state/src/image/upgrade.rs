@@ -5,16 +5,16 @@
 
 use super::features::KRAFT_VERSION;
 use super::{Broker, MetadataImage, Record};
+use wellhead_base::{Code, Error, Result, SqlState};
 
 /// Our own feature and its newest level.
-pub const WELLHEAD_VERSION: (&str, i16) = ("wellhead.version", 5);
+pub const WELLHEAD_VERSION: (&str, i16) = ("wellhead.version", 6);
 
 /// The level of release 0.5, the oldest from which a cluster upgrades node by node.
 pub const BASE_LEVEL: i16 = 5;
 
-/// A standalone node keeps a finalized level in the controller's state, because Apache Kafka
-/// refuses a directory with an unknown feature.
-const STANDALONE_LEVEL_KEY: &str = "finalized/wellhead.version";
+/// The level of release 0.6, whose catalog and requests of SQL release 0.5 would misread.
+const SQL_LEVEL: i16 = 6;
 
 impl Broker {
     /// Whether it last registered with a release before 0.5.
@@ -24,13 +24,24 @@ impl Broker {
 }
 
 impl MetadataImage {
-    /// The finalized level, or that which a standalone node has reached.
+    /// The finalized level. A standalone node has the newest, and stores none, because Apache Kafka
+    /// refuses a directory with an unknown feature.
     pub fn effective_feature_level(&self) -> i16 {
-        if !self.is_standalone() {
-            return self.feature_level();
+        if self.is_standalone() { WELLHEAD_VERSION.1 } else { self.feature_level() }
+    }
+
+    /// Fails while a node of release 0.5 may run, or may return by a rollback.
+    pub fn check_sql_enabled(&self) -> Result<()> {
+        let is_upgraded =
+            |b: &Broker| !b.is_wellhead() || b.supports(WELLHEAD_VERSION.0, SQL_LEVEL);
+        if self.effective_feature_level() >= SQL_LEVEL
+            || self.enables_features_on_use() && self.nodes().all(is_upgraded)
+        {
+            return Ok(());
         }
-        let requested = self.controller_state(STANDALONE_LEVEL_KEY).and_then(|l| l.parse().ok());
-        requested.unwrap_or(0).max(BASE_LEVEL)
+        let why = "SQL, stored queries and sinks pause on this node during the cluster's upgrade: \
+                   once all nodes are upgraded, run `wellhead cluster finalize`";
+        Err(Error::new(Code::STATE, why).with_state(SqlState::CannotConnectNow))
     }
 
     /// Whether all nodes are upgraded, and the new features wait for the operator.
@@ -47,17 +58,20 @@ impl MetadataImage {
         let name = WELLHEAD_VERSION.0;
         let allows = |b: &Broker| b.is_apache_kafka() || b.supports(name, level) || is_ignored(b);
         (self.nodes().all(allows) && !self.is_standalone() && self.feature_level() < level)
-            .then(|| self.feature_record(name, level))
+            .then(|| Record::Feature { name: name.to_owned(), level })
     }
 
-    /// Raises the level if the change from `before` needs no operator. A cluster that is formed or
-    /// taken over from Apache Kafka gets the newest level. Any other gets the base level once its
-    /// older nodes are upgraded or fenced.
+    /// Raises the level if the change from `before` needs no operator, since no rollback is lost.
+    ///
+    /// The newest level is for a single node, and for a cluster that is formed, taken over from
+    /// Apache Kafka, or upgraded from before 0.5. Any other gets the base level. Both wait until
+    /// the older nodes are upgraded or fenced.
     pub(crate) fn raise_automatically(&self, before: &Self) -> Option<Record> {
-        let is_formed = before.nodes().len() <= 1 && self.nodes().len() > before.nodes().len();
-        let is_new = is_formed || before.has_kraft_registrations();
-        let newest = is_new.then(|| self.raise_feature_level()).flatten();
-        newest.or_else(|| self.raise_to(BASE_LEVEL, |b| b.fenced && b.is_older_release()))
+        let is_gone = |b: &Broker| b.fenced && b.is_older_release();
+        let cannot_roll_back =
+            before.enables_features_on_use() || before.nodes().any(Broker::is_older_release);
+        let newest = cannot_roll_back.then(|| self.raise_to(WELLHEAD_VERSION.1, is_gone));
+        newest.flatten().or_else(|| self.raise_to(BASE_LEVEL, is_gone))
     }
 
     /// True for a single node, and under Apache Kafka's controllers, which cannot finalize a level.
@@ -69,12 +83,5 @@ impl MetadataImage {
     pub fn has_kraft_registrations(&self) -> bool {
         self.nodes()
             .any(|b| !b.is_apache_kafka() && b.features.iter().any(|f| f.feature == KRAFT_VERSION))
-    }
-
-    pub(super) fn feature_record(&self, name: &str, level: i16) -> Record {
-        if self.is_standalone() && name == WELLHEAD_VERSION.0 {
-            return Record::controller_state(STANDALONE_LEVEL_KEY, Some(level.to_string()));
-        }
-        Record::Feature { name: name.to_owned(), level }
     }
 }

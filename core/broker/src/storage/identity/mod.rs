@@ -11,24 +11,33 @@ use wellhead_base::{Error, Result, TopicId};
 pub const DATA_FORMAT: u32 = 1;
 
 /// Later formats are rejected.
-const FORMAT_MAX: u32 = 6;
+const FORMAT_MAX: u32 = 8;
 
-/// What a release must support to open a directory. The even formats are those of a member. 3 and 4
-/// have transactions or stored queries, and 5 and 6 also tiered topics.
+/// What a release must support to open a directory. The even formats are those of a member.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct DataFormat {
     /// The node is, or is about to be, a member of a cluster.
     pub member: bool,
-    /// The logs may have aborted records, which an earlier release would serve as committed.
-    pub transactions: bool,
-    /// Logs may continue in a bucket. Under an earlier release, consumers would skip those records.
-    pub tiered: bool,
+    pub features: StoredFeatures,
+}
+
+/// The newest kind of data that a directory may have.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum StoredFeatures {
+    #[default]
+    Logs,
+    /// Formats 3 and 4: aborted records, which an earlier release would serve as committed.
+    Transactions,
+    /// 5 and 6: logs that continue in a bucket. Under an earlier release, consumers would skip
+    /// those records.
+    Tiered,
+    /// 7 and 8: a catalog of stored queries that a cluster at level 6 has written.
+    Catalog,
 }
 
 impl DataFormat {
     pub fn number(self) -> u32 {
-        let features = if self.tiered { 2 } else { u32::from(self.transactions) };
-        DATA_FORMAT + u32::from(self.member) + 2 * features
+        DATA_FORMAT + u32::from(self.member) + 2 * self.features as u32
     }
 }
 
@@ -61,7 +70,9 @@ pub fn data_format(dir: &Path, meta: &BTreeMap<String, String>) -> Result<DataFo
     let Some(text) = meta.get(FORMAT_KEY) else { return Ok(DataFormat::default()) };
     match text.parse::<u32>() {
         Ok(n @ 1..=FORMAT_MAX) => {
-            Ok(DataFormat { member: n % 2 == 0, transactions: n >= 3, tiered: n >= 5 })
+            use StoredFeatures::{Catalog, Logs, Tiered, Transactions};
+            let features = [Logs, Transactions, Tiered, Catalog][(n as usize - 1) / 2];
+            Ok(DataFormat { member: n % 2 == 0, features })
         }
         _ => Err(refused(&format!(
             "the format {text:?}, and this version ({}) supports formats up to {FORMAT_MAX}",

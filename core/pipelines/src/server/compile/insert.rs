@@ -51,7 +51,7 @@ impl Compiler<'_> {
         if old.is_none() {
             self.check_no_unnamed_twin(&object)?;
         }
-        Ok(Compiled::New { object: Box::new(object), partitions: None, warning: self.warnings() })
+        Ok(Compiled::New { object: Box::new(object), partitions: None, warnings: self.pitfalls })
     }
 
     /// A ported script would run each of its INSERTs twice.

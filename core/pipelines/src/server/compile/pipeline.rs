@@ -49,14 +49,13 @@ impl Compiler<'_> {
         object.job = Some(Job {
             disk_bytes,
             max_ahead_ms,
-            rule_version: None,
             optimizer_version: OptimizerVersion::default(),
             table_columns: TableColumns::new(),
             ..self.query(&object, &plan, memory)?
         });
         self.check_replacement(&object, None)?;
         self.check_members(&object)?;
-        Ok(Compiled::New { object: Box::new(object), partitions: None, warning: self.warnings() })
+        Ok(Compiled::New { object: Box::new(object), partitions: None, warnings: self.pitfalls })
     }
 
     fn plan_members(&mut self, object: &mut Object, mut statements: Vec<Parsed>) -> Result<Plan> {

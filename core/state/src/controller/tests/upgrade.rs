@@ -6,7 +6,7 @@ use crate::image::{FeatureRange, GroupProtocol, levels_under_kafka};
 
 fn finalize(c: &mut Cluster) -> Result<(), Code> {
     let update =
-        FeatureUpdate { name: "wellhead.version".into(), level: 5, upgrade: UpgradeType::Upgrade };
+        FeatureUpdate { name: "wellhead.version".into(), level: 6, upgrade: UpgradeType::Upgrade };
     c.run(|_, _, image| image.update_features(&[update], false)).map_err(|e| e.code)
 }
 
@@ -20,7 +20,11 @@ fn older_levels(level: i16) -> Vec<FeatureRange> {
 
 /// Three unfenced nodes, as a release with this level has left them when it was killed.
 pub(super) fn left_by(level: i16) -> Cluster {
-    let mut c = Cluster::of(3);
+    left_with(3, level)
+}
+
+fn left_with(nodes: i32, level: i16) -> Cluster {
+    let mut c = Cluster::of(nodes);
     let older = |b: &Broker| Record::Broker(Broker { features: older_levels(level), ..b.clone() });
     let mut records: Vec<_> = c.image.nodes().map(older).collect();
     records.extend((level > 0).then(|| Record::Feature { name: "wellhead.version".into(), level }));
@@ -29,7 +33,7 @@ pub(super) fn left_by(level: i16) -> Cluster {
 }
 
 #[test]
-fn the_level_rises_to_5_once_no_older_node_can_be_running() {
+fn the_level_rises_once_no_older_node_can_be_running() {
     for level in [0, 3, 4] {
         let mut c = left_by(level);
         assert!(c.image.nodes().all(Broker::is_older_release));
@@ -38,7 +42,7 @@ fn the_level_rises_to_5_once_no_older_node_can_be_running() {
         assert_eq!(c.image.feature_level(), level);
 
         c.die(3);
-        assert_eq!(c.image.feature_level(), 5);
+        assert_eq!(c.image.feature_level(), 6);
         assert!(c.beat(3, false).fenced, "a node that was only cut off stays out");
         start(&mut c, 3);
         assert!(c.image.active(3) && !c.image.awaits_finalization());
@@ -67,14 +71,35 @@ fn a_cluster_of_release_0_5_that_was_never_finalized_gets_its_level() {
 }
 
 #[test]
+fn sql_waits_until_an_upgrade_from_0_5_is_finalized() {
+    let mut c = left_by(5);
+    for id in 1..=3 {
+        assert_eq!(finalize(&mut c), Err(Code::INVALID_UPDATE_VERSION));
+        start(&mut c, id);
+        let refused = c.image.check_sql_enabled().unwrap_err();
+        assert!(refused.message().contains("wellhead cluster finalize"), "{refused}");
+    }
+    assert_eq!((c.image.feature_level(), finalize(&mut c)), (5, Ok(())));
+    assert_eq!(c.image.check_sql_enabled(), Ok(()));
+}
+
+#[test]
+fn the_only_member_of_a_cluster_takes_the_newest_level_when_it_starts() {
+    let mut c = left_with(1, 5);
+    start(&mut c, 1);
+    assert_eq!((c.image.feature_level(), c.image.check_sql_enabled()), (6, Ok(())));
+}
+
+#[test]
 fn a_standalone_node_has_all_features_and_stores_no_level() {
     let mut c = Cluster::of(0);
-    assert_eq!((finalize(&mut c), c.image.effective_feature_level()), (Ok(()), 5));
+    assert_eq!((finalize(&mut c), c.image.effective_feature_level()), (Ok(()), 6));
+    assert_eq!(c.image.check_sql_enabled(), Ok(()));
     assert!(c.image.transactions_enabled() && c.image.check_catalog_supported().is_ok());
     assert!(c.image.check_group_protocol(GroupProtocol::Share).is_ok());
     assert_eq!(c.image.feature_level(), 0);
     start(&mut c, 1);
-    assert_eq!(c.image.feature_level(), 5);
+    assert_eq!(c.image.feature_level(), 6);
 }
 
 #[test]
@@ -93,6 +118,6 @@ fn a_takeover_from_kafka_keeps_the_features_enabled() {
             kafka.push(FeatureRange::apache_kafka_marker());
             start_with(&mut c, 3, -1, kafka).unwrap();
         }
-        assert_eq!((c.image.feature_level(), finalize(&mut c)), (5, Ok(())));
+        assert_eq!((c.image.feature_level(), finalize(&mut c)), (6, Ok(())));
     }
 }

@@ -1,3 +1,0 @@
-//! What the session keeps for earlier releases.
-
-pub(crate) mod server_text;
