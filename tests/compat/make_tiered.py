@@ -47,8 +47,11 @@ def start(
     is_cluster = kind == "cluster"
     servers: Any = Cluster(WELLHEAD, data, *properties) if is_cluster else Server(data, *properties)
     try:
-        if is_cluster:
-            servers.found() if is_new else servers.open()
+        if is_cluster and is_new:
+            servers.found()
+        elif is_cluster:
+            servers.open()
+            servers.finalize()
         yield Deployment(data.parent, servers.address)
         servers.stop()
     finally:

@@ -63,6 +63,7 @@ def check_programs(root: Path, expected: Json) -> list[str]:
             url = f"http://root:root%27s@{node.registry}"
             node.properties.append(f"wellhead.queries.schema.registry.url={url}")
         c.open()
+        c.finalize()
         found: Json = {"loaded": load(c)}
         if "more_sales" in expected["clean"]:
             # One partition at a time: a query defines no order between the rows of two partitions.

@@ -124,7 +124,10 @@ impl ApplicationHealth {
     /// A cluster that lacks the feature has nothing to check.
     fn add_unchecked(&mut self, subject: &str, error: &Error) {
         if !matches!(error.code, Code::UNSUPPORTED_FEATURE | Code::UNSUPPORTED_VERSION) {
-            let advice = "Check again when all nodes respond, as a user who may see it.";
+            let advice = match error.sql_state() {
+                wellhead_base::SqlState::CannotConnectNow => "Check again after the upgrade.",
+                _ => "Check again when all nodes respond, as a user who may see it.",
+            };
             self.add(false, subject, format!("is unknown: {}", error.message()), advice.to_owned());
         }
     }

@@ -14,6 +14,11 @@ pub fn run(cluster: &Cluster, admin: &Admin, out: &mut Out) -> CommandResult {
         return Err(Failure::new(format!("The controller does not support {FEATURE}"))
             .hint("Upgrade all nodes first. Apache Kafka's controllers need no finalization."));
     };
+    if newest < wellhead_broker::WELLHEAD_VERSION.1 {
+        let why = format!("The controller runs an earlier release, which has only level {newest}");
+        return Err(Failure::new(why).hint("Upgrade all nodes first."));
+    }
+
     admin.upgrade_feature(FEATURE, newest, cluster.timeout).map_err(|e| cluster.failure(&e))?;
     if out.json {
         out.value(&json!({ "wellhead_version": newest, "previous": level }))
