@@ -639,7 +639,9 @@ typedef struct wh_error {
   // The length of `message`, excluding the terminating NUL.
   uint32_t message_len;
   // NUL-terminated UTF-8, truncated to fit.
-  char message[500];
+  char message[494];
+  // The NUL-terminated SQLSTATE, if the call has executed SQL.
+  char sql_state[6];
 } wh_error;
 
 // A client event. 64 bytes.

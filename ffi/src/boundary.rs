@@ -24,7 +24,14 @@ pub struct wh_error {
     /// The length of `message`, excluding the terminating NUL.
     pub message_len: u32,
     /// NUL-terminated UTF-8, truncated to fit.
-    pub message: [c_char; 500],
+    pub message: [c_char; 494],
+    /// The NUL-terminated SQLSTATE, if the call has executed SQL.
+    pub sql_state: [c_char; 6],
+}
+
+impl wh_error {
+    pub(crate) const EMPTY: wh_error =
+        wh_error { code: 0, flags: 0, message_len: 0, message: [0; 494], sql_state: [0; 6] };
 }
 
 /// The object that reported the error is unusable and must be closed.
@@ -59,15 +66,20 @@ pub(crate) fn ffi_call(err: *mut wh_error, body: impl FnOnce() -> Result<()>) ->
     let code = i32::from(e.code.get());
     if !err.is_null() && err.is_aligned() {
         let text = e.message();
-        let mut message = [0; 500];
+        let wh_error { mut message, mut sql_state, .. } = wh_error::EMPTY;
         let n = text.floor_char_boundary(message.len() - 1);
         for (to, from) in message.iter_mut().zip(&text.as_bytes()[..n]) {
             // The message may quote input with a NUL, where C would stop reading.
             *to = if *from == 0 { b'?' } else { *from } as c_char;
         }
+        for (to, from) in sql_state.iter_mut().zip(e.sql_state().code().bytes()) {
+            *to = from as c_char;
+        }
+
+        let filled = wh_error { code, flags: flags(&e), message_len: n as u32, message, sql_state };
         // SAFETY: not null and aligned; the caller promises that a non-null `err` points to a
         // wh_error (tested: table.c).
-        unsafe { err.write(wh_error { code, flags: flags(&e), message_len: n as u32, message }) };
+        unsafe { err.write(filled) };
     }
     // An error with code 0 would look like success.
     if code == 0 { i32::from(Code::FAIL.get()) } else { code }
@@ -170,7 +182,7 @@ mod tests {
     /// shorter than it output.
     #[test]
     fn messages_have_no_interior_nul() {
-        let mut err = wh_error { code: 0, flags: 0, message_len: 0, message: [1; 500] };
+        let mut err = wh_error { message: [1; 494], ..wh_error::EMPTY };
         let code = ffi_call(&raw mut err, || Err(Error::invalid_arg("no property a\0b")));
         assert_eq!((code, err.code), (i32::from(Code::INVALID_ARG.get()), code));
         let bytes = err.message.map(|c| c as u8);
@@ -183,7 +195,7 @@ mod tests {
 
     #[test]
     fn panics_are_caught_and_long_messages_truncated() {
-        let mut e = wh_error { code: 0, flags: 0, message_len: 0, message: [1; 500] };
+        let mut e = wh_error { message: [1; 494], ..wh_error::EMPTY };
         let output = |e: &wh_error| {
             e.message[..e.message_len as usize].iter().map(|c| *c as u8).collect::<Vec<u8>>()
         };
@@ -191,9 +203,9 @@ mod tests {
         assert_eq!(output(&e), b"internal error: boom 7");
         let long = "é".repeat(400);
         assert_eq!(ffi_call(&raw mut e, || Err(Error::invalid_arg(long.clone()))), -186);
-        assert_eq!(e.message_len, 498);
+        assert_eq!(e.message_len, 492);
         assert!(String::from_utf8(output(&e)).is_ok());
-        assert_eq!(e.message[498], 0);
+        assert_eq!(e.message[492], 0);
         assert_eq!(ffi_call(std::ptr::null_mut(), || Err(Error::code(Code::NO_ERROR))), -196);
     }
 

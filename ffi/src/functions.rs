@@ -225,7 +225,7 @@ impl Function {
         let (mut array, mut schema) = self.export_input(batch)?;
         let (mut out, mut out_schema) = (FFI_ArrowArray::empty(), FFI_ArrowSchema::empty());
         let (mut changes, mut changes_schema) = (FFI_ArrowArray::empty(), FFI_ArrowSchema::empty());
-        let mut error = wh_error { code: 0, flags: 0, message_len: 0, message: [0; 500] };
+        let mut error = wh_error::EMPTY;
         // SAFETY: registered as a function of this type; every pointer is to something of ours that
         // outlives the call (tested: streams.c).
         let code = unsafe {
@@ -272,7 +272,7 @@ impl Function {
     ) -> Result<()> {
         let Some(call) = self.call else { return Err(self.invalid("has no call")) };
         let (mut array, mut schema) = self.export_input(batch)?;
-        let mut error = wh_error { code: 0, flags: 0, message_len: 0, message: [0; 500] };
+        let mut error = wh_error::EMPTY;
         // SAFETY: registered as a function of this type; every pointer is to something of ours that
         // outlives the call, or null as the type's comment says (tested: streams.c).
         let code = unsafe {

@@ -30,6 +30,7 @@ type Error struct {
 	fatal            bool
 	retriable        bool
 	txnRequiresAbort bool
+	sqlState         string
 	// cause is a pointer, so that Error stays comparable whatever it wraps.
 	cause *error
 }
@@ -50,6 +51,14 @@ var errClosed error = NewError(ErrState, "the client is closed", false)
 
 func errorFromC(e *cabi.Error) Error {
 	return errorFromRow(int32(e.Code), e.Flags, e.Message)
+}
+
+func init() {
+	cabi.StatementError = func(e *cabi.Error) error {
+		err := NewError(ErrorCode(e.Code), e.Message, false)
+		err.sqlState = e.SQLState
+		return err
+	}
 }
 
 func errorFromRow(code int32, flags uint32, message string) Error {
@@ -78,6 +87,10 @@ func check(e *cabi.Error) error {
 
 // Code returns the error's code.
 func (e Error) Code() ErrorCode { return e.code }
+
+// SQLState returns the SQLSTATE of an error of package sqldriver, such as "23505". It is empty for
+// other errors.
+func (e Error) SQLState() string { return e.sqlState }
 
 // Error returns the error message.
 func (e Error) Error() string { return e.String() }

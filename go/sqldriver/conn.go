@@ -189,7 +189,7 @@ func errorOf(e *cabi.Error) error {
 	if e == nil {
 		return nil
 	}
-	return kafka.NewError(kafka.ErrorCode(e.Code), e.Message, false)
+	return cabi.StatementError(e)
 }
 
 func invalid(format string, args ...any) error {

@@ -150,6 +150,20 @@ func TestErrorsNameTheirRemedy(t *testing.T) {
 	}
 }
 
+func TestAnErrorHasItsSQLState(t *testing.T) {
+	db := open(t, t.TempDir(), "CREATE TABLE t (id bigint PRIMARY KEY); INSERT INTO t VALUES (1)")
+	for statement, want := range map[string]string{
+		"INSERT INTO t VALUES (1)": "23505",
+		"SELECT id / 0 FROM t":     "22012",
+		"SELECT * FROM missing":    "42P01",
+	} {
+		_, err := db.Exec(statement)
+		if e, _ := errors.AsType[kafka.Error](err); e.SQLState() != want {
+			t.Errorf("%s: got %q (%v), want %s", statement, e.SQLState(), err, want)
+		}
+	}
+}
+
 func TestAContextEndsAStatementThatWaits(t *testing.T) {
 	broker, err := kafka.NewBroker(t.TempDir(), &kafka.ConfigMap{"listeners": "127.0.0.1:0"})
 	must(t, err)

@@ -23,15 +23,21 @@ use wellhead::streams::plan::Kind;
 use wellhead::streams::run;
 use wellhead::streams::{Expr, Keys, Plan, Schema};
 use wellhead_base::error::Cause;
+use wellhead_base::error::SqlDetails;
 use wellhead_base::{Code, Error, Result};
 
 /// An invalid plan raises `ValueError`; a runtime failure raises `KafkaException`.
 pub fn raise(e: &Error) -> PyErr {
-    if e.code == Code::INVALID_ARG {
+    let raised = if e.code == Code::INVALID_ARG {
         PyValueError::new_err(e.message().to_owned())
     } else {
         errors::raise(e)
-    }
+    };
+
+    // `wellhead/_dbapi_errors.py` reads them.
+    let SqlDetails { position, table, column, constraint, .. } = e.sql_details().clone();
+    let details = (e.sql_state().code(), position, table, column, constraint);
+    Python::attach(|py| raised.value(py).setattr("_sql_details", details)).err().unwrap_or(raised)
 }
 
 /// The callback exception that stopped an application.

@@ -135,7 +135,7 @@ def test_invalid_clauses(node: Node, oracle: Any, rest: str, error: str) -> None
 def test_a_past_table_cannot_be_followed(node: Node, oracle: Any) -> None:
     with wellhead.connect(node.broker) as db:
         db.execute(DECLARATIONS)
-        with pytest.raises(dbapi.ProgrammingError, match="use a SELECT without EMIT"):
+        with pytest.raises(dbapi.NotSupportedError, match="use a SELECT without EMIT"):
             db.subscribe("SELECT 1 FROM early")
 
 

@@ -98,8 +98,8 @@ def test_a_lookup_equals_its_scan(db, engine):
     def outcome(query):
         try:
             cursor = db.execute(query)
-        except dbapi.ProgrammingError:
-            return "refused"
+        except (dbapi.ProgrammingError, dbapi.DataError) as e:
+            return e.sqlstate
         return cursor.description, sorted(cursor, key=repr)
 
     conditions = ["id = 1", "ID = 2", "id = 1.0", "id = 1.5", "id = '1'", "id = 'x'", "id = NULL"]
@@ -124,6 +124,30 @@ def test_a_stopped_view_is_an_error_with_its_remedy(db):
         db.subscribe("SELECT * FROM large")
     assert db.execute("SELECT count(*) FROM sales").fetchone() == (2,)
     assert db.execute("RESUME totals; SELECT * FROM large").fetchall() == [("Oslo", 2)]
+
+
+def test_an_error_has_its_class_position_and_names(db, engine):
+    db.execute("CREATE TABLE t (id bigint PRIMARY KEY, n bigint NOT NULL)")
+    db.execute("INSERT INTO t VALUES (1, 0)")
+
+    def details(kind, script):
+        with pytest.raises(kind) as caught:
+            db.execute(script)
+        e = caught.value
+        return e.sqlstate, e.position, e.table_name, e.column_name, e.constraint_name
+
+    assert details(dbapi.ProgrammingError, "SELECT 1;\nSELECT m FROM t")[:2] == ("42703", (2, 8))
+    assert details(dbapi.DataError, "SELECT id / n FROM t")[0] == "22012"
+    assert details(dbapi.NotSupportedError, "SELECT * FROM t TABLESAMPLE SYSTEM (1)")[0] == "0A000"
+    duplicate = details(dbapi.IntegrityError, "INSERT INTO t VALUES (1, 2)")
+    assert (duplicate[0], *duplicate[2:]) == ("23505", "t", None, "t_pkey")
+    missing = details(dbapi.IntegrityError, "INSERT INTO t VALUES (2, NULL)")
+    assert (missing[0], *missing[2:]) == ("23502", "t", "n", None)
+
+
+def test_a_view_has_its_group_of_nulls(db, engine):
+    db.execute(f"{TOTALS}; INSERT INTO sales VALUES ('Oslo', 1), (NULL, 2)")
+    assert set(db.execute("SELECT * FROM totals").fetchall()) == {("Oslo", 1), (None, 2)}
 
 
 def test_values_come_back_as_they_were_given(db, engine):
@@ -171,10 +195,12 @@ def test_executemany_writes_all_rows_or_none(db):
     db.execute(TOTALS)
     insert = "INSERT INTO sales VALUES ($city, $amount)"
     rows = [{"city": "x" * 1000, "amount": n} for n in range(2000)]
-    for bad, why in [({"city": "a"}, "row 2001.*amount has no value"),
-                     ({"city": "a", "amount": "b"}, "amount: 'b' is not a valid"),
-                     ({"city": "a" * 2**20, "amount": 1}, "row 2001 is too large")]:  # fmt: skip
-        with pytest.raises(dbapi.ProgrammingError, match=why):
+    for bad, kind, why in [
+        ({"city": "a"}, dbapi.ProgrammingError, "row 2001.*amount has no value"),
+        ({"city": "a", "amount": "b"}, dbapi.DataError, "amount: 'b' is not a valid"),
+        ({"city": "a" * 2**20, "amount": 1}, dbapi.ProgrammingError, "row 2001 is too large"),
+    ]:
+        with pytest.raises(kind, match=why):
             db.executemany(insert, [*rows, bad])
     with pytest.raises(dbapi.ProgrammingError, match="only one INSERT"):
         db.executemany("SELECT ?", [[1]])

@@ -114,24 +114,25 @@ def test_a_view_counts_what_its_topic_cannot_store(db):
 
 
 REFUSALS = [
-    ("UPDATE counters SET name = 'b'", "part of the key"),
-    ("UPDATE total SET n = 1", "computed by a query"),
-    ("DELETE FROM log", "no primary key"),
-    ("CREATE TABLE u (a int UNIQUE)", "UNIQUE is not supported"),
-    ("CREATE MATERIALIZED VIEW v AS SELECT name, now() FROM counters", "clock"),
-    ("CREATE MATERIALIZED VIEW v (a) AS\n  SELECT nme FROM counters", "nme.*line 2, column 10"),
-    ("SELECT 1 / (n - 1) FROM counters", "division by zero"),
-    ("UPDATE counters SET n = " + "(n + " * 500 + "1" + ")" * 500, "nested"),
-    ("BEGIN", "transaction"),
+    ("UPDATE counters SET name = 'b'", "0A000", "part of the key"),
+    ("UPDATE total SET n = 1", "42809", "computed by a query"),
+    ("DELETE FROM log", "0A000", "no primary key"),
+    ("CREATE TABLE u (a int UNIQUE)", "0A000", "UNIQUE is not supported"),
+    ("CREATE MATERIALIZED VIEW v AS SELECT name, now() FROM counters", "0A000", "clock"),
+    ("CREATE MATERIALIZED VIEW v (a) AS\n  SELECT nme FROM counters", "42703", "nme.*2, column 10"),
+    ("SELECT 1 / (n - 1) FROM counters", "22012", "division by zero"),
+    ("UPDATE counters SET n = " + "(n + " * 500 + "1" + ")" * 500, "54001", "nested"),
+    ("BEGIN", "0A000", "transaction"),
 ]
 
 
 def test_a_refusal_names_its_reason(db):
     db.execute(f"""{COUNTERS}; CREATE TABLE log (n int); INSERT INTO counters VALUES ('a', 1);
         CREATE MATERIALIZED VIEW total AS SELECT sum(n) AS n FROM counters""")
-    for statement, why in REFUSALS:
-        with pytest.raises(dbapi.ProgrammingError, match=why):
+    for statement, state, why in REFUSALS:
+        with pytest.raises(dbapi.DatabaseError, match=why) as caught:
             db.execute(statement)
+        assert caught.value.sqlstate == state, statement
     assert db.execute("SELECT * FROM counters").fetchall() == [("a", 1)]
 
 
@@ -170,7 +171,7 @@ def test_a_uuid_is_the_same_in_any_spelling(db):
     texts = "SELECT id || '!', left(id::text, 2), to_jsonb(id), ARRAY[id] FROM t"
     assert db.execute(texts).fetchall() == [(lower + "!", "a0", lower, [lower])]
     assert db.execute("SELECT id FROM t").pl()["id"][0] == lower
-    with pytest.raises(dbapi.ProgrammingError, match="'junk' is not a valid uuid"):
+    with pytest.raises(dbapi.DataError, match="'junk' is not a valid uuid"):
         db.execute("SELECT * FROM t WHERE id = 'junk'")
 
 
@@ -178,7 +179,7 @@ def test_an_upsert_can_assign_the_key_to_itself(db):
     db.execute("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1)")
     upsert = "INSERT INTO t VALUES (1, 2) ON CONFLICT (id) DO UPDATE SET id = {} RETURNING n"
     assert db.execute(upsert.format("excluded.id")).fetchall() == [(1,)]
-    with pytest.raises(dbapi.ProgrammingError, match="id is part of the key"):
+    with pytest.raises(dbapi.NotSupportedError, match="id is part of the key"):
         db.execute(upsert.format("excluded.n"))
 
 

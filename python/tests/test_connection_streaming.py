@@ -4,7 +4,7 @@ import pyarrow as pa
 import pytest
 
 import wellhead
-from wellhead.dbapi import InterfaceError, OperationalError, ProgrammingError
+from wellhead.dbapi import DataError, InterfaceError, OperationalError, ProgrammingError
 
 ROWS = 50_000
 ALL = "SELECT n FROM numbers ORDER BY n"
@@ -58,7 +58,7 @@ def test_an_empty_result_has_columns(db):
 
 def test_a_failed_query_never_looks_complete(db):
     cursor = db.stream(f"SELECT 1 / (n - {ROWS - 1}) FROM numbers")
-    with pytest.raises(ProgrammingError, match="division by zero"):
+    with pytest.raises(DataError, match="division by zero"):
         cursor.fetchall()
     with pytest.raises(OperationalError, match="ended before its last row"):
         cursor.fetchall()

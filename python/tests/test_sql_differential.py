@@ -12,7 +12,7 @@ import pytest
 from testkit import seeds
 
 import wellhead
-from wellhead.dbapi import ProgrammingError
+from wellhead.dbapi import NotSupportedError, ProgrammingError
 
 pytest.importorskip("duckdb")
 
@@ -190,16 +190,17 @@ def test_a_window_after_a_chain_of_streams_equals_duckdb(server, seed):
 
 def test_every_engine_refuses_alike(server):
     server.execute("CREATE STREAM s (n int) WITH (partitions = 1)")
-    for query, error in [
-        ("SELECT n,\n  nope FROM s", r"nope.*line 2, column 3"),
-        ("SELECT n FROM\n  nowhere", r"nowhere.*line 2, column 3"),
-        ("SELECT n,\n  nothing(n) FROM s", r"nothing.*line 2, column 3"),
-        ("SELECT n FROM s\n  TABLESAMPLE BERNOULLI (10)", r"TABLESAMPLE.*line 2, column 3"),
+    for query, kind, word in [
+        ("SELECT n,\n  nope FROM s", ProgrammingError, "nope"),
+        ("SELECT n FROM\n  nowhere", ProgrammingError, "nowhere"),
+        ("SELECT n,\n  nothing(n) FROM s", ProgrammingError, "nothing"),
+        ("SELECT n FROM s\n  TABLESAMPLE BERNOULLI (10)", NotSupportedError, "TABLESAMPLE"),
     ]:
+        error = f"{word}.*line 2, column 3"
         for engine in ENGINES:
-            with pytest.raises(ProgrammingError, match=error):
+            with pytest.raises(kind, match=error):
                 server.execute(query, engine)
-        with pytest.raises(ProgrammingError, match=error):
+        with pytest.raises(kind, match=error):
             server.execute(f"CREATE STREAM refused AS {query}")
     assert server.execute("SHOW QUERIES").to_pylist() == []
     with wellhead.AdminClient({"bootstrap.servers": server.address}) as admin:

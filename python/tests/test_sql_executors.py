@@ -17,7 +17,7 @@ import pytest
 from one_off import ENGINES, connect, reported
 
 import wellhead
-from wellhead.dbapi import ProgrammingError
+from wellhead.dbapi import DataError, NotSupportedError, ProgrammingError
 
 TEXT = Path(__file__).with_name("one_off.txt").read_text().replace("\n  ", " ")
 (SETUP,), SHARED, DATAFUSION_ONLY = (
@@ -87,7 +87,7 @@ def differences(db: wellhead.Connection, lines: list[str]) -> list[str]:
             got = as_in_vectors(db.execute(query).fetchall())
             if got != want:
                 found.append(f"{query} => {json.dumps(got)}")
-        except ProgrammingError as error:
+        except (DataError, NotSupportedError, ProgrammingError) as error:
             if not (isinstance(want, str) and re.search(want, str(error))):
                 found.append(f"{query}: {error}")
     return found

@@ -61,7 +61,8 @@ def test_a_view_continues_after_a_rollback_and_after_finalizing(
             db.execute("SELECT n FROM totals")
         c.finalize()
         expect(10)
-        with pytest.raises(AssertionError, match=r"client of Wellhead 0\.6 or later"):
+        until("all directories have format 8", lambda: c.formats() == {"8"})
+        with pytest.raises(AssertionError, match="Upgrade all nodes and clients"):
             run(old, "shell", "-b", c.address, "-c", "SHOW TABLES")
 
 
@@ -72,9 +73,16 @@ def test_tables_and_pipelines_continue_after_finalizing(version: str, tmp_path: 
         c.found()
         script = (PROGRAMS / "connections.sql").read_text()
         run(old, "shell", "-b", c.address, "-c", script + "INSERT INTO prices VALUES ('tea', 1)")
+        (tmp_path / "new.csv").write_text("item,n\ntea,5\n")
+        replace = ["load", tmp_path / "new.csv", "--topic", "loaded", "--replace"]
+        run(old, *replace, "-b", c.address)
         for node in c.nodes:
+            with pytest.raises(AssertionError, match="(?i)upgrade (it|all nodes) first"):
+                run(WELLHEAD, "cluster", "finalize", "-b", c.address)
             restart(node, WELLHEAD)
             c.settle()
+            with pytest.raises(AssertionError, match="cannot replace.*cluster finalize"):
+                run(WELLHEAD, *replace, "-b", c.address)
         c.finalize()
 
         for step, node in enumerate(c.nodes, 1):

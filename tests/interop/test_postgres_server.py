@@ -380,6 +380,18 @@ def test_an_index_is_refused_with_its_alternative(db):
         db.execute("CREATE INDEX by_n ON numbers (n)")
 
 
+def test_an_error_has_its_position_and_names(db):
+    with pytest.raises(errors.UndefinedColumn) as caught:
+        db.execute("SELECT 'é',\n  missing FROM generate_series(1, 2)")
+    assert caught.value.diag.statement_position == "15"
+
+    db.execute("CREATE TABLE named (id bigint PRIMARY KEY)")
+    with pytest.raises(errors.UniqueViolation) as caught:
+        db.execute("INSERT INTO named VALUES (1), (1)")
+    fields = caught.value.diag
+    assert (fields.table_name, fields.constraint_name) == ("named", "named_pkey")
+
+
 def test_describe_executes_nothing_and_a_portal_runs_once(node, db):
     db.execute("CREATE TABLE once (n bigint)")
     with closing(Raw(node)) as raw:

@@ -1,6 +1,9 @@
 //! The error type of all public APIs. Crates convert their internal errors to it at their boundary.
 
-use crate::SqlState;
+mod sql;
+
+pub use sql::SqlDetails;
+
 use crate::codes::Code;
 use std::fmt;
 use std::sync::Arc;
@@ -16,11 +19,7 @@ pub struct Error {
     pub fatal: bool,
     recovery: Recovery,
     cause: Option<Cause>,
-    state: Option<SqlState>,
-    /// The message names a position in SQL text.
-    has_position: bool,
-    /// The message begins with a node of a plan.
-    names_plan_node: bool,
+    sql: Option<Box<SqlDetails>>,
     location: Option<Box<ErrorLocation>>,
 }
 
@@ -102,9 +101,7 @@ impl Error {
             fatal: false,
             recovery: Recovery::ByCode,
             cause: None,
-            state: None,
-            has_position: false,
-            names_plan_node: false,
+            sql: None,
             location: None,
         }
     }
@@ -121,55 +118,6 @@ impl Error {
     /// An invalid argument or configuration.
     pub fn invalid_arg(message: impl Into<String>) -> Self {
         Self::new(Code::INVALID_ARG, message)
-    }
-    /// An error in a SQL statement or in its values.
-    #[doc(hidden)]
-    pub fn sql(state: SqlState, message: impl Into<String>) -> Self {
-        Self::invalid_arg(message).with_state(state)
-    }
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_state(self, state: SqlState) -> Self {
-        Self { state: Some(state), ..self }
-    }
-    /// Sets the SQLSTATE, unless it has one.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn or_state(self, state: SqlState) -> Self {
-        Self { state: self.state.or(Some(state)), ..self }
-    }
-    /// The SQLSTATE of an error that a statement has returned.
-    pub fn sql_state(&self) -> SqlState {
-        self.state.unwrap_or(match (self.code, self.cause) {
-            (_, Some(Cause::OverBudget(Budget::Disk))) => SqlState::DiskFull,
-            (_, Some(Cause::OverBudget(_))) => SqlState::OutOfMemory,
-            (_, Some(Cause::UnknownFunction | Cause::InvalidArguments)) => {
-                SqlState::UndefinedFunction
-            }
-            (_, Some(Cause::AmbiguousColumn)) => SqlState::AmbiguousColumn,
-            (Code::BAD_MSG, _) => SqlState::DataException,
-            (Code::INTR, _) => SqlState::QueryCanceled,
-            (Code::VERSION_CONFLICT, _) => SqlState::SerializationFailure,
-            (Code::APPEND_OUTCOME_UNKNOWN, _) => SqlState::StatementCompletionUnknown,
-            (Code::STATE, _) => SqlState::ObjectNotInPrerequisiteState,
-            (Code::UNKNOWN_TOPIC_OR_PARTITION | Code::UNKNOWN_TOPIC, _) => SqlState::UndefinedTable,
-            (
-                Code::TOPIC_AUTHORIZATION_FAILED
-                | Code::CLUSTER_AUTHORIZATION_FAILED
-                | Code::GROUP_AUTHORIZATION_FAILED
-                | Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-                _,
-            ) => SqlState::InsufficientPrivilege,
-            (Code::TIMED_OUT | Code::TRANSPORT | Code::BROKER_NOT_AVAILABLE, _) => {
-                SqlState::SystemError
-            }
-            (Code::NOT_IMPLEMENTED | Code::UNSUPPORTED_FEATURE, _) => SqlState::FeatureNotSupported,
-            (Code::INVALID_RECORD, _) => SqlState::IntegrityConstraintViolation,
-            (Code::INVALID_ARG | Code::INVALID_REQUEST, _) => {
-                SqlState::SyntaxErrorOrAccessRuleViolation
-            }
-            _ => SqlState::InternalError,
-        })
     }
     #[doc(hidden)]
     pub fn over_budget(budget: Budget, message: String) -> Self {
@@ -189,27 +137,8 @@ impl Error {
     pub fn typed_cause(&self) -> Option<Cause> {
         self.cause
     }
-    /// Records that the message names a position in SQL text.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn into_positioned(self) -> Self {
-        Self { has_position: true, ..self }
-    }
-    #[doc(hidden)]
-    pub fn has_position(&self) -> bool {
-        self.has_position
-    }
-    /// Records whether the message begins with a node of a plan: `LABEL (node ID, OPERATOR): `.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn naming_plan_node(self, names_plan_node: bool) -> Self {
-        Self { names_plan_node, ..self }
-    }
-    #[doc(hidden)]
-    pub fn names_plan_node(&self) -> bool {
-        self.names_plan_node
-    }
-    /// A new error with the code and the cause of this one, for a message that includes its text.
+    /// A new error with the code, cause and SQL details of this one, for a message that includes
+    /// its text.
     #[doc(hidden)]
     #[must_use]
     pub fn reworded(&self, message: String) -> Self {
@@ -219,8 +148,7 @@ impl Error {
     #[doc(hidden)]
     #[must_use]
     pub fn wrapped(&self, code: Code, message: String) -> Self {
-        let Self { cause, state, has_position, names_plan_node, .. } = *self;
-        Self { cause, state, has_position, names_plan_node, ..Self::new(code, message) }
+        Self { cause: self.cause, sql: self.sql.clone(), ..Self::new(code, message) }
     }
     /// Attaches a location to the error.
     pub fn at(self, topic: impl Into<Arc<str>>, partition: i32, offset: i64) -> Self {
@@ -291,10 +219,13 @@ mod tests {
 
     #[test]
     fn a_cause_survives_rewording_and_does_not_affect_equality() {
-        let inner = Error::invalid_arg("a").with_cause(Cause::MissingSchema).into_positioned();
+        let inner = Error::invalid_arg("a").with_cause(Cause::MissingSchema).at_position(1, 2, "");
         let outer = inner.wrapped(Code::FAIL, format!("b: {inner}"));
-        assert_eq!((outer.typed_cause(), outer.has_position()), (Some(Cause::MissingSchema), true));
-        assert_eq!(outer, Error::new(Code::FAIL, "b: a"));
-        assert_ne!(outer, Error::fatal(Code::FAIL, "b: a"));
+        assert_eq!(
+            (outer.typed_cause(), outer.position()),
+            (Some(Cause::MissingSchema), Some((1, 2)))
+        );
+        assert_eq!(outer, Error::new(Code::FAIL, "b: a (line 1, column 2)"));
+        assert_ne!(outer, Error::fatal(Code::FAIL, "b: a (line 1, column 2)"));
     }
 }

@@ -64,4 +64,6 @@ pub use task::blocking::Blocking;
 #[doc(hidden)]
 pub use tier::{TierEnv, restore::protocol as restore};
 pub use wellhead_log::raise_open_files_limit;
+#[doc(hidden)]
+pub use wellhead_state::image::WELLHEAD_VERSION;
 pub use wellhead_state::placement;

@@ -1,7 +1,7 @@
 //! Adapts the built-in DataFusion to the interface of SQL sessions.
 
 use std::sync::Arc;
-use wellhead_base::Result;
+use wellhead_base::{Error, Result};
 use wellhead_query::cache::ScanCache;
 use wellhead_query::output::SqlType;
 use wellhead_session::{Engine, EngineOptions, Notice, ResultStream};
@@ -56,7 +56,7 @@ impl ResultStream for RunningQuery<'_> {
     fn unreadable(&self) -> Option<String> {
         self.0.warnings().all().first().map(ToString::to_string)
     }
-    fn failure(&self) -> Option<String> {
-        self.0.warnings().failures().iter().next().map(|failure| failure.as_error())
+    fn failure(&self) -> Option<Error> {
+        self.0.warnings().failures().iter().next().map(|failure| failure.to_error())
     }
 }

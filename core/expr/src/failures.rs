@@ -8,6 +8,7 @@
 use std::cell::RefCell;
 use std::fmt;
 use std::marker::PhantomData;
+use wellhead_base::{Error, SqlState};
 
 /// Pending failures keep their arguments in memory. Further ones are counted immediately.
 const PENDING_MAX: usize = 1024;
@@ -41,6 +42,19 @@ impl FailureKind {
         }
     }
 
+    /// The SQLSTATE of an operation that has no more specific one.
+    pub fn state(self) -> SqlState {
+        match self {
+            FailureKind::Overflow | FailureKind::Rounded => SqlState::NumericValueOutOfRange,
+            FailureKind::DatetimeOverflow => SqlState::DatetimeFieldOverflow,
+            FailureKind::StringTooLong => SqlState::ProgramLimitExceeded,
+            FailureKind::DivisionByZero => SqlState::DivisionByZero,
+            FailureKind::Conversion => SqlState::InvalidTextRepresentation,
+            FailureKind::InvalidArgument => SqlState::InvalidParameterValue,
+            FailureKind::Cardinality => SqlState::CardinalityViolation,
+        }
+    }
+
     pub fn advice(self) -> &'static str {
         match self {
             FailureKind::Overflow => "cast an operand to a wider decimal or to float",
@@ -63,24 +77,30 @@ pub struct Failure {
     pub count: u64,
     /// The first one with its values, such as `CAST('abc' AS int)`.
     pub example: String,
+    /// That of the first one.
+    pub state: SqlState,
 }
 
 impl Failure {
-    /// The message where it fails a statement.
-    pub fn as_error(&self) -> String {
-        format!("{}: {}; {}", self.kind.name(), self.example, self.kind.advice())
+    /// The error where it fails a statement.
+    pub fn to_error(&self) -> Error {
+        let Failure { kind, example, state, .. } = self;
+        Error::sql(*state, format!("{}: {example}; {}", kind.name(), kind.advice()))
     }
 }
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Failure { kind, count, example } = self;
+        let Failure { kind, count, example, .. } = self;
         let values = if *count == 1 { "value is" } else { "values are" };
         let outcome = if *kind == FailureKind::Rounded { "rounded" } else { "null" };
         let (name, advice) = (kind.name(), kind.advice());
         write!(f, "{name}: {count} {values} {outcome} (first: {example}); {advice}")
     }
 }
+
+/// A failed operation with its values, and its SQLSTATE.
+pub(crate) type Example = (String, SqlState);
 
 /// At most one entry for each kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -96,13 +116,16 @@ impl Failures {
     }
 
     pub fn merge(&mut self, other: Failures) {
-        other.iter().for_each(|f| self.add(f.kind, f.count, &|| f.example.clone()));
+        other.iter().for_each(|f| self.add(f.kind, f.count, &|| (f.example.clone(), f.state)));
     }
 
-    fn add(&mut self, kind: FailureKind, count: u64, example: &dyn Fn() -> String) {
+    fn add(&mut self, kind: FailureKind, count: u64, first: &dyn Fn() -> Example) {
         match self.0.iter_mut().find(|f| f.kind == kind) {
             Some(known) => known.count += count,
-            None if count > 0 => self.0.push(Failure { kind, count, example: example() }),
+            None if count > 0 => {
+                let (example, state) = first();
+                self.0.push(Failure { kind, count, example, state });
+            }
             None => {}
         }
     }
@@ -132,7 +155,7 @@ impl Drop for FailureScope {
 
 /// Counts failures outside of an expression, such as the overflow of a sum.
 pub fn report(kind: FailureKind, count: u64, example: &dyn Fn() -> String) {
-    in_scope(|state| state.counted.add(kind, count, example));
+    in_scope(|state| state.counted.add(kind, count, &|| (example(), kind.state())));
 }
 
 thread_local! {
@@ -150,7 +173,7 @@ struct Pending {
     kind: FailureKind,
     /// The row of the enclosing expression, and that of the kernel.
     rows: Vec<(u32, u32)>,
-    example: Box<dyn Fn(usize) -> String>,
+    example: Box<dyn Fn(usize) -> Example>,
 }
 
 fn in_scope<T: Default>(f: impl FnOnce(&mut ScopeState) -> T) -> T {
@@ -158,7 +181,7 @@ fn in_scope<T: Default>(f: impl FnOnce(&mut ScopeState) -> T) -> T {
 }
 
 /// Adds pending failures. `example` describes one of the rows.
-pub(crate) fn record(kind: FailureKind, rows: &[usize], example: Box<dyn Fn(usize) -> String>) {
+pub(crate) fn record(kind: FailureKind, rows: &[usize], example: Box<dyn Fn(usize) -> Example>) {
     if !rows.is_empty() {
         let rows = rows.iter().map(|row| (*row as u32, *row as u32)).collect();
         in_scope(|state| state.pending.push(Pending { kind, rows, example }));

@@ -9,7 +9,7 @@ use arrow_schema::{DataType, TimeUnit};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 /// A column's type. Integers and floats are always 64 bits wide, which keeps the operators small;
 /// narrower input is widened.
@@ -42,10 +42,13 @@ impl Type {
         if (1..=DIGITS_MAX).contains(&precision) && scale <= precision {
             return Ok(Type::Decimal { precision, scale });
         }
-        Err(Error::invalid_arg(format!(
-            "decimal({precision},{scale}) is not a valid type: the precision must be 1 to \
+        Err(Error::sql(
+            SqlState::InvalidParameterValue,
+            format!(
+                "decimal({precision},{scale}) is not a valid type: the precision must be 1 to \
              {DIGITS_MAX} digits, and the scale must not exceed it"
-        )))
+            ),
+        ))
     }
     /// A struct type. Fails without fields, or if two have the same name.
     pub fn structure(members: Vec<Field>) -> Result<Type> {
@@ -54,7 +57,10 @@ impl Type {
         }
         let mut names = std::collections::HashSet::new();
         if let Some(Field { name, .. }) = members.iter().find(|m| !names.insert(&m.name)) {
-            return Err(Error::invalid_arg(format!("a struct has two fields named \"{name}\"")));
+            return Err(Error::sql(
+                SqlState::DuplicateColumn,
+                format!("a struct has two fields named \"{name}\""),
+            ));
         }
         Ok(Type::Struct(members))
     }
@@ -180,10 +186,10 @@ impl Schema {
         assert!(key <= fields.len(), "the key's columns are among the columns");
         for (i, f) in fields.iter().enumerate() {
             if fields[..i].iter().any(|g| g.name == f.name) {
-                return Err(Error::invalid_arg(format!(
-                    "there are two columns named \"{}\"",
-                    f.name
-                )));
+                return Err(Error::sql(
+                    SqlState::DuplicateColumn,
+                    format!("there are two columns named \"{}\"", f.name),
+                ));
             }
         }
         Ok(Arc::new(Schema { fields, key }))
@@ -220,10 +226,10 @@ impl Schema {
         self.index(name).ok_or_else(|| {
             let names: Vec<&str> = self.fields.iter().map(|f| f.name.as_str()).collect();
             let near = nearest(name, &names).map_or_default(|n| format!("; did you mean \"{n}\"?"));
-            Error::invalid_arg(format!(
-                "there is no column \"{name}\" among {}{near}",
-                names.join(", ")
-            ))
+            Error::sql(
+                SqlState::UndefinedColumn,
+                format!("there is no column \"{name}\" among {}{near}", names.join(", ")),
+            )
         })
     }
     pub fn arrow(&self) -> arrow_schema::SchemaRef {

@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::props::nearest;
-use wellhead_base::{Error, Result, fnv};
+use wellhead_base::{Error, Result, SqlState, fnv};
 use wellhead_broker::extension::{AclState, Identity};
 use wellhead_sql::syntax::Statement;
 use wellhead_streams::TableColumns;
@@ -481,10 +481,13 @@ impl Catalog {
         self.named(name).filter(|object| is_visible(object)).ok_or_else(|| {
             let names = self.live().filter(|o| is_visible(o)).map(|o| o.name.as_str());
             let hint = nearest(names, name).map(|near| format!("; did you mean {near}?"));
-            Error::invalid_arg(format!(
-                "the cluster has no stream, table, query or sink {name}{}",
-                hint.unwrap_or_default()
-            ))
+            Error::sql(
+                SqlState::UndefinedTable,
+                format!(
+                    "the cluster has no stream, table, query or sink {name}{}",
+                    hint.unwrap_or_default()
+                ),
+            )
         })
     }
 

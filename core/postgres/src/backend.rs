@@ -1,7 +1,7 @@
 //! Describes and runs the statements of the engine, as the connection's user.
 
 use crate::catalog::{self, Table, Translation};
-use crate::error::{NOT_SUPPORTED, SYNTAX_ERROR, SqlError, SqlResult};
+use crate::error::{SqlError, SqlResult};
 use crate::limits::Slots;
 use crate::rows::{Field, RowWriter};
 use crate::server::Server;
@@ -13,7 +13,7 @@ use std::any::Any;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_broker::extension::{ClientAccess, Identity};
 use wellhead_session::{
     Connection, Namespace, Parameters, RowSink, Scope, SessionOptions, sandbox,
@@ -111,7 +111,7 @@ impl Backend {
         let Err(e) = self.connection.parse(text) else { return Ok(()) };
         // A query of the catalog may have syntax that only its translation knows.
         let is_translated = catalog::translate(text, self).map_or(true, |found| found.is_some());
-        if is_translated { Ok(()) } else { Err(SqlError::of_syntax(e)) }
+        if is_translated { Ok(()) } else { Err(e.into()) }
     }
 
     /// `declared` has an entry for each placeholder.
@@ -122,14 +122,15 @@ impl Backend {
             parameters.get_mut(at).into_iter().for_each(|known| _ = known.get_or_insert(ty));
         }
         let targets = parameters.iter().map(|ty| ty.map(target)).collect();
-        let described = self.connection.describe(&parsed, targets)?;
+        let described = self.connection.describe(&parsed, targets);
+        let described = described.map_err(|e| of_written_text(e, translation.sql.is_empty()))?;
         for (known, inferred) in parameters.iter_mut().zip(&described.parameters) {
             *known = known.or(inferred.as_ref().map(|ty| PgType { modifier: -1, ..pg_type(ty) }));
         }
 
         if described.columns.len() > COLUMNS_MAX {
             let why = format!("a result can have at most {COLUMNS_MAX} columns");
-            return Err(SqlError::new("54011", why));
+            return Err(SqlError::new(SqlState::TooManyColumns, why));
         }
         // The engine renames repeated names, and names a placeholder after its value.
         let names: HashSet<_> = described.columns.iter().map(|(name, _)| name).collect();
@@ -167,7 +168,7 @@ impl Backend {
         let bound = parameters.bind(text)?;
         let (effect, parsed) =
             self.run_bound(&bound.text, following, writer).map_err(|mut e| {
-                e.message = bound.relocate_message(&e.message).unwrap_or(e.message);
+                e.error = bound.relocate(&e.error);
                 e
             })?;
         self.connection.remember_lookup(text, parameters, &parsed);
@@ -244,26 +245,31 @@ impl Backend {
         } else {
             return Ok(());
         };
-        Err(SqlError::new("25006", why))
+        Err(SqlError::new(SqlState::ReadOnlySqlTransaction, why))
     }
 
     fn parse(&self, text: &str) -> SqlResult<(Parsed, Translation)> {
         let translation = catalog::translate(text, self)?;
         let sql = translation.as_ref().map_or(text, |translation| &translation.sql);
-        let statements = self.connection.parse(sql).map_err(SqlError::of_syntax)?;
+        let statements = self.connection.parse(sql).map_err(|e| of_written_text(e, sql == text))?;
         sandbox::check_script(&statements)?;
 
         match <[Parsed; 1]>::try_from(statements) {
             Ok([Parsed { statement: Statement::Select(_), .. }]) => Err(SqlError::new(
-                NOT_SUPPORTED,
+                SqlState::FeatureNotSupported,
                 "a query with EMIT does not end: remove EMIT, or store it as a materialized view",
             )),
             Ok([Parsed { statement: Statement::Set(_), .. }]) | Err(_) => {
-                Err(SqlError::new(SYNTAX_ERROR, "expected one statement"))
+                Err(SqlError::new(SqlState::SyntaxError, "expected one statement"))
             }
             Ok([parsed]) => Ok((parsed, translation.unwrap_or_default())),
         }
     }
+}
+
+/// A position in a translated query means nothing to the client.
+fn of_written_text(e: Error, is_as_written: bool) -> Error {
+    if is_as_written { e } else { e.without_position() }
 }
 
 fn is_bulk_write(parsed: &Parsed) -> bool {
@@ -277,7 +283,7 @@ impl catalog::Context for Backend {
     }
 
     fn setting(&self, name: &str) -> Result<String> {
-        let found = self.settings.get(name).map_err(|e| Error::invalid_arg(e.message));
+        let found = self.settings.get(name).map_err(|e| e.error);
         found.map(|(_, value)| value.to_owned())
     }
 

@@ -1,10 +1,11 @@
 //! Splits a script, and recognizes the statements that concern the connection instead of the data.
 
 use crate::copy::CopyOut;
-use crate::error::{NOT_SUPPORTED, SYNTAX_ERROR, SqlError, SqlResult};
+use crate::error::{SqlError, SqlResult};
 use sqlparser::dialect::PostgreSqlDialect;
 use sqlparser::tokenizer::{Token, Tokenizer};
 use std::ops::Range;
+use wellhead_base::SqlState;
 use wellhead_sql::parse::is_complete;
 
 /// What the engine shows itself. Any other name after SHOW is a setting.
@@ -166,7 +167,10 @@ impl<'a> Tokens<'a> {
     }
 
     pub fn unexpected(&self, expected: &str) -> SqlError {
-        SqlError::new(SYNTAX_ERROR, format!("expected {expected}, but found {}", self.peek()))
+        SqlError::new(
+            SqlState::SyntaxError,
+            format!("expected {expected}, but found {}", self.peek()),
+        )
     }
 }
 
@@ -204,13 +208,18 @@ impl Command {
         let mut t = Tokens::new(statement);
         if let Some((keyword, remedy)) = REFUSED.iter().find(|(keyword, _)| t.accept(keyword)) {
             let why = format!("{keyword} is not supported: {remedy}");
-            return Err(SqlError::new(NOT_SUPPORTED, why));
+            return Err(SqlError::new(SqlState::FeatureNotSupported, why));
         }
         match own_command(&mut t)? {
             Some(_) if *t.peek() != Token::EOF => Err(t.unexpected("the end of the statement")),
             Some(command) => Ok(command),
             None => Ok(Command::Sql { text: statement.to_owned(), tag: tag_of(&t) }),
         }
+    }
+
+    /// Adds the position to an error of this command, which is the part `text` of a script.
+    pub fn locate(&self, e: SqlError, script: &str, text: &str) -> SqlError {
+        if matches!(self, Command::Sql { .. }) { e.located(script, text) } else { e }
     }
 
     /// The text that the engine runs.
@@ -272,7 +281,7 @@ fn transaction_modes(t: &mut Tokens<'_>) -> SqlResult<Option<bool>> {
         if t.accept("ISOLATION LEVEL") {
             if !t.accept_any(&["READ COMMITTED", "READ UNCOMMITTED"]) {
                 let why = "this isolation level is not supported: use READ COMMITTED";
-                return Err(SqlError::new(NOT_SUPPORTED, why));
+                return Err(SqlError::new(SqlState::FeatureNotSupported, why));
             }
         } else if t.accept("READ ONLY") {
             is_read_only = Some(true);

@@ -1,8 +1,9 @@
 //! `COPY ... TO STDOUT`: its options, and the text of its rows.
 
 use crate::command::Tokens;
-use crate::error::{NOT_SUPPORTED, SqlError, SqlResult};
+use crate::error::{SqlError, SqlResult};
 use sqlparser::tokenizer::Token;
+use wellhead_base::SqlState;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CopyFormat {
@@ -34,7 +35,7 @@ impl CopyOut {
             return Err(refused("COPY FROM is not supported: use INSERT, or `wellhead load`"));
         } else if !t.accept("TO STDOUT") {
             let why = "COPY can write only TO STDOUT: this server opens no files or URLs";
-            return Err(SqlError::new("42501", why));
+            return Err(SqlError::new(SqlState::InsufficientPrivilege, why));
         }
 
         let format = CopyFormat::Text;
@@ -115,5 +116,5 @@ impl CopyOut {
 }
 
 fn refused(why: impl Into<String>) -> SqlError {
-    SqlError::new(NOT_SUPPORTED, why)
+    SqlError::new(SqlState::FeatureNotSupported, why)
 }

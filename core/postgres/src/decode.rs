@@ -1,10 +1,11 @@
 //! Reads the parameters of a Bind message. A binary value becomes its text, which the engine casts.
 
 use crate::encode::{EPOCH, NEGATIVE, in_range, write_hex};
-use crate::error::{INVALID_ENCODING, INVALID_TEXT, SqlError, SqlResult};
+use crate::error::{SqlError, SqlResult};
 use crate::types::{Base, PgType};
 use bytes::Buf;
 use std::fmt::Write;
+use wellhead_base::SqlState;
 use wellhead_expr::expr::Scalar;
 use wellhead_expr::logical::time;
 use wellhead_expr::postgres::interval::Interval;
@@ -29,25 +30,34 @@ pub fn parameter(
             let text =
                 if ty.is_array { array_text(bytes, ty.base) } else { text_of(bytes, ty.base) };
             let why = || format!("it is not a binary {}, or is out of range", ty.sql_name());
-            Some(text.ok_or_else(|| SqlError::new("22P03", why()))?)
+            Some(text.ok_or_else(|| SqlError::new(SqlState::InvalidBinaryRepresentation, why()))?)
         }
         Some(bytes) => {
-            let invalid = || SqlError::new(INVALID_ENCODING, "it is not UTF-8, or has a NUL");
+            let invalid = || {
+                SqlError::new(SqlState::CharacterNotInRepertoire, "it is not UTF-8, or has a NUL")
+            };
             Some(utf8(bytes).ok_or_else(invalid)?)
         }
         None => None,
     };
 
     let invalid = |text: &str| {
-        SqlError::new(INVALID_TEXT, format!("'{text}' is not a valid {}", ty.sql_name()))
+        SqlError::new(
+            SqlState::InvalidTextRepresentation,
+            format!("'{text}' is not a valid {}", ty.sql_name()),
+        )
     };
     let scalar = match (value, ty.base.widest()) {
         (value, _) if ty.is_array => return Ok(Parameter::cast(value, ty.widest().sql_name())),
         (None, base) if is_lookup || base == Base::Text => Scalar::Null,
         (Some(text), Base::Int8) => {
             let n: i128 = text.trim().parse().map_err(|_| invalid(&text))?;
-            let too_large =
-                |_| SqlError::new("22003", format!("{n} is out of range for an integer"));
+            let too_large = |_| {
+                SqlError::new(
+                    SqlState::NumericValueOutOfRange,
+                    format!("{n} is out of range for an integer"),
+                )
+            };
             Scalar::Int(in_range(n.try_into().map_err(too_large)?, ty.base)?)
         }
         (Some(text), Base::Bool) => {

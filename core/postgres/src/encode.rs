@@ -1,6 +1,6 @@
 //! Writes the values of a result in PostgreSQL's text and binary formats.
 
-use crate::error::{DATA_EXCEPTION, OUT_OF_RANGE, SqlError, SqlResult};
+use crate::error::{SqlError, SqlResult};
 use crate::types::{Base, PgType};
 use arrow_array::Array;
 use arrow_array::cast::AsArray;
@@ -8,6 +8,7 @@ use arrow_array::types::{Decimal128Type, Float64Type, Int64Type, TimestampMillis
 use arrow_schema::DataType;
 use bytes::BufMut;
 use std::io::Write;
+use wellhead_base::SqlState;
 use wellhead_expr::logical::{self, SqlType, time};
 use wellhead_expr::postgres::interval::Interval;
 use wellhead_expr::postgres::timestamp::{self, DAY};
@@ -70,7 +71,8 @@ impl<'a> Value<'a> {
             }
             _ => None,
         };
-        let invalid = || SqlError::new(DATA_EXCEPTION, format!("a value is not a valid {ty}"));
+        let invalid =
+            || SqlError::new(SqlState::DataException, format!("a value is not a valid {ty}"));
         value.map(Some).ok_or_else(invalid)
     }
 
@@ -207,13 +209,20 @@ pub fn in_range(n: i64, base: Base) -> SqlResult<i64> {
         _ => true,
     };
     let name = base.definition().sql_name;
-    let too_large =
-        || SqlError::new(OUT_OF_RANGE, format!("{n} is out of range for the type {name}"));
+    let too_large = || {
+        SqlError::new(
+            SqlState::NumericValueOutOfRange,
+            format!("{n} is out of range for the type {name}"),
+        )
+    };
     fits.then_some(n).ok_or_else(too_large)
 }
 
 fn invalid(base: Base) -> SqlError {
-    SqlError::new(DATA_EXCEPTION, format!("a value is not a valid {}", base.definition().sql_name))
+    SqlError::new(
+        SqlState::DataException,
+        format!("a value is not a valid {}", base.definition().sql_name),
+    )
 }
 
 /// The zeros of a `numeric` without a declared scale are those of the type, and not of the value.

@@ -4,7 +4,7 @@
 //! divide the rest. A query that reads no topic has slots of its own, so that a driver's health
 //! check or catalog query does not wait for scans. A lookup by key needs no slot.
 
-use crate::error::{OUT_OF_MEMORY, SqlError, SqlResult};
+use crate::error::{SqlError, SqlResult};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_streams_sql::memory::MemoryLimit;
 
 const MEMORY_BYTES_MIN: usize = 64 << 20;
@@ -100,7 +100,7 @@ impl Budget {
                 "the connections have no memory left for {what}: try again, or raise \
                  wellhead.postgres.memory.bytes"
             );
-            SqlError::new(OUT_OF_MEMORY, why)
+            SqlError::new(SqlState::OutOfMemory, why)
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::copy::{CopyFormat, CopyOut};
 use crate::encode::{Value, write_field};
-use crate::error::{CANCELED, LIMIT_EXCEEDED, SqlError, SqlResult};
+use crate::error::{SqlError, SqlResult};
 use crate::limits::Budget;
 use crate::spool::Spool;
 use crate::tables::{is_nested, pg_type};
@@ -12,7 +12,7 @@ use arrow_array::ArrayRef;
 use bytes::BufMut;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_expr::expr::{Bound, col};
 use wellhead_expr::postgres::zone::Zone;
 use wellhead_expr::{Type, chunk::Chunk};
@@ -65,9 +65,15 @@ impl<'a> Watch<'a> {
     fn check(&mut self) -> SqlResult<()> {
         let now = Instant::now();
         if self.is_canceled.load(Relaxed) {
-            return Err(SqlError::new(CANCELED, "the statement was canceled by the client"));
+            return Err(SqlError::new(
+                SqlState::QueryCanceled,
+                "the statement was canceled by the client",
+            ));
         } else if self.deadline.is_some_and(|deadline| now >= deadline) {
-            return Err(SqlError::new(CANCELED, "the statement was canceled by statement_timeout"));
+            return Err(SqlError::new(
+                SqlState::QueryCanceled,
+                "the statement was canceled by statement_timeout",
+            ));
         } else if now >= self.next_poll {
             self.next_poll = now + POLL_INTERVAL;
             self.socket.check_open()?;
@@ -200,7 +206,7 @@ impl<'a> RowWriter<'a> {
             }
         }
 
-        let too_large = |_| SqlError::new(LIMIT_EXCEEDED, "a row exceeds 2 GiB");
+        let too_large = |_| SqlError::new(SqlState::ProgramLimitExceeded, "a row exceeds 2 GiB");
         let length = i32::try_from(out.len() - start).map_err(too_large)?;
         out[start..start + 4].copy_from_slice(&length.to_be_bytes());
         (self.count, self.spool.rows) = (self.count + 1, self.spool.rows + 1);
@@ -226,7 +232,7 @@ impl<'a> RowWriter<'a> {
         } else if is_limited {
             let why = "the results that wait for their clients exceed 1 GiB: read this one without \
                        a fetch size, or select fewer rows";
-            Err(SqlError::new("53400", why))
+            Err(SqlError::new(SqlState::ConfigurationLimitExceeded, why))
         } else {
             let full = std::mem::replace(&mut self.spool, Spool::new(self.disk));
             full.into_reader()?.send(socket, u64::MAX).map(drop)
@@ -246,9 +252,8 @@ impl<'a> RowWriter<'a> {
 /// message with the first row.
 pub const COPY_HEADER: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
 
-fn in_column(field: &Field, mut e: SqlError) -> SqlError {
-    e.message = format!("column {}: {}", field.name, e.message);
-    e
+fn in_column(field: &Field, e: SqlError) -> SqlError {
+    e.about(&format!("column {}", field.name))
 }
 
 impl RowSink for RowWriter<'_> {

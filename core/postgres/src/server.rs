@@ -1,7 +1,7 @@
 //! The connections of one broker: it gives each a thread, and finds them for cancel requests.
 
 use crate::client;
-use crate::error::{CANNOT_CONNECT, SqlError, SqlResult};
+use crate::error::{SqlError, SqlResult};
 use crate::limits::Limits;
 use crate::startup::{self, Login, Request};
 use crate::wire::Socket;
@@ -12,8 +12,8 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::timeout;
-use wellhead_base::Result;
 use wellhead_base::lock::Mutex;
+use wellhead_base::{Result, SqlState};
 use wellhead_broker::extension::postgres::Service;
 use wellhead_broker::extension::{Gate, Host};
 use wellhead_expr::limits::LimitScope;
@@ -76,8 +76,9 @@ async fn serve(server: Arc<Server>, accepted: Accepted, gate: Gate) {
 impl Server {
     /// The connection can be canceled until the result is dropped.
     pub fn register(&self) -> SqlResult<CancelKey<'_>> {
-        let random =
-            || getrandom::u32().map_err(|e| SqlError::fatal(CANNOT_CONNECT, e.to_string()));
+        let random = || {
+            getrandom::u32().map_err(|e| SqlError::fatal(SqlState::CannotConnectNow, e.to_string()))
+        };
         let (mut connections, is_canceled) =
             (self.connections.lock(), Arc::<AtomicBool>::default());
         loop {

@@ -1,8 +1,9 @@
 //! The settings of a session. One that would change a result either works or is refused.
 
-use crate::error::{INVALID_VALUE, LIMIT_EXCEEDED, SqlError, SqlResult, UNDEFINED_OBJECT};
+use crate::error::{SqlError, SqlResult};
 use Rule::{Duration, Fixed, Flag, Ignored, OneOf, SearchPath, Zone};
 use std::collections::BTreeMap;
+use wellhead_base::SqlState;
 use wellhead_expr::postgres::text::parse_bool;
 use wellhead_sql::Postgres;
 
@@ -106,7 +107,9 @@ impl Settings {
         let (name, default, rule) = find(name)?;
         let initial = self.initial.get(&name).map(String::as_str).or(default).unwrap_or_default();
         let value = value.map_or(Ok(initial.to_owned()), |value| {
-            let invalid = |why| SqlError::new(INVALID_VALUE, format!("cannot set {name}: {why}"));
+            let invalid = |why| {
+                SqlError::new(SqlState::InvalidParameterValue, format!("cannot set {name}: {why}"))
+            };
             checked(value, default.unwrap_or_default(), rule).map_err(invalid)
         })?;
 
@@ -115,7 +118,7 @@ impl Settings {
             > BYTES_MAX
         {
             let why = format!("the settings of a session cannot exceed {BYTES_MAX} bytes");
-            return Err(SqlError::new(LIMIT_EXCEEDED, why));
+            return Err(SqlError::new(SqlState::ProgramLimitExceeded, why));
         }
         self.local.remove(&name);
         if is_local { &mut self.local } else { &mut self.session }.insert(name, value);
@@ -165,7 +168,7 @@ fn find(name: &str) -> SqlResult<(String, Option<&'static str>, Rule)> {
 }
 
 fn unknown(name: &str) -> SqlError {
-    SqlError::new(UNDEFINED_OBJECT, format!("there is no setting {name}"))
+    SqlError::new(SqlState::UndefinedObject, format!("there is no setting {name}"))
 }
 
 /// The value as SHOW prints it, or why it is refused.

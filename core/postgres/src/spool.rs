@@ -6,6 +6,7 @@ use crate::limits::{Budget, Reservation};
 use crate::wire::Socket;
 use std::fs::File;
 use std::io::{self, BufReader, Cursor, Read, Seek, Write};
+use wellhead_base::SqlState;
 
 /// Has a whole message for each row.
 pub struct Spool {
@@ -76,5 +77,5 @@ impl SpooledRows {
 }
 
 fn file_error(e: io::Error) -> SqlError {
-    SqlError::new("58030", format!("cannot keep the result in a temporary file: {e}"))
+    SqlError::new(SqlState::IoError, format!("cannot keep the result in a temporary file: {e}"))
 }

@@ -1,6 +1,6 @@
 //! The start of a connection: TLS, the startup message or a cancel request, and authentication.
 
-use crate::error::{CANNOT_CONNECT, INVALID_AUTHORIZATION, NOT_SUPPORTED, SqlError, SqlResult};
+use crate::error::{SqlError, SqlResult};
 use crate::wire::{Wire, violation};
 use bytes::{BufMut, BytesMut};
 use pgwire::messages::cancel::CancelRequest;
@@ -10,6 +10,7 @@ use pgwire::messages::startup::{
 };
 use pgwire::messages::{DecodeContext, Message, PgWireFrontendMessage, ProtocolVersion};
 use std::collections::BTreeMap;
+use wellhead_base::SqlState;
 use wellhead_broker::extension::{Denial, Gate, Identity};
 use wellhead_net::stream::Stream;
 
@@ -51,7 +52,7 @@ pub async fn accept(stream: Stream, mut gate: Gate) -> Option<Request> {
                 return Some(Request::Cancel { id, secret });
             }
             Ok(_) if gate.requires_tls() && !is_encrypted => Err(SqlError::fatal(
-                INVALID_AUTHORIZATION,
+                SqlState::InvalidAuthorizationSpecification,
                 "this listener needs TLS: connect with sslmode=verify-full",
             )),
             Ok(first) => log_in(&mut wire, &gate, first).await,
@@ -93,22 +94,27 @@ async fn log_in(
 
     if parameters.contains_key("replication") {
         let why = "replication is not supported: consume the table's topic";
-        return Err(SqlError::fatal(NOT_SUPPORTED, why));
+        return Err(SqlError::fatal(SqlState::FeatureNotSupported, why));
     }
     let Some(user) = parameters.get("user").filter(|user| !user.is_empty()) else {
-        return Err(SqlError::fatal(INVALID_AUTHORIZATION, "the startup message names no user"));
+        return Err(SqlError::fatal(
+            SqlState::InvalidAuthorizationSpecification,
+            "the startup message names no user",
+        ));
     };
     let identity = if gate.requires_password() {
         scram(wire, gate, user).await?
     } else {
-        gate.admit_without_password().await.map_err(|e| denied(e, INVALID_AUTHORIZATION))?
+        gate.admit_without_password()
+            .await
+            .map_err(|e| denied(e, SqlState::InvalidAuthorizationSpecification))?
     };
     wire.send(&Authentication::Ok);
     Ok((identity, parameters))
 }
 
 async fn scram(wire: &mut Wire, gate: &Gate, user: &str) -> SqlResult<Identity> {
-    let wrong_password = |denial| denied(denial, "28P01");
+    let wrong_password = |denial| denied(denial, SqlState::InvalidPassword);
     let first = challenge(wire, Authentication::SASL(vec![MECHANISM.to_owned()])).await?;
     let first = first.into_sasl_initial_response().map_err(violation)?;
     if first.auth_method != MECHANISM {
@@ -135,9 +141,9 @@ async fn challenge(wire: &mut Wire, message: Authentication) -> SqlResult<Passwo
     }
 }
 
-fn denied(denial: Denial, state: &'static str) -> SqlError {
+fn denied(denial: Denial, state: SqlState) -> SqlError {
     match denial {
         Denial::Credentials(why) => SqlError::fatal(state, why),
-        Denial::Unavailable(why) => SqlError::fatal(CANNOT_CONNECT, why),
+        Denial::Unavailable(why) => SqlError::fatal(SqlState::CannotConnectNow, why),
     }
 }

@@ -2,9 +2,10 @@
 //! undo is SET. Drivers open one before their first query unless they are told not to.
 
 use crate::command::Command;
-use crate::error::{LIMIT_EXCEEDED, SqlError, SqlResult};
+use crate::error::{SqlError, SqlResult};
 use crate::settings::Settings;
 use pgwire::messages::response::TransactionStatus;
+use wellhead_base::SqlState;
 
 const SAVEPOINTS_MAX: usize = 64;
 
@@ -39,7 +40,7 @@ impl Transaction {
             matches!(command, Command::Commit | Command::Rollback | Command::RollbackTo(_));
         if self.has_failed && !is_exit {
             let why = "the transaction is aborted by an earlier error: end it with ROLLBACK";
-            return Err(SqlError::new("25P02", why));
+            return Err(SqlError::new(SqlState::InFailedSqlTransaction, why));
         }
         Ok(())
     }
@@ -65,7 +66,7 @@ impl Transaction {
         if self.savepoints.len() == SAVEPOINTS_MAX {
             let Some(hidden) = self.savepoints.iter().position(|(other, _)| other == name) else {
                 let why = format!("a transaction can have at most {SAVEPOINTS_MAX} savepoints");
-                return Err(SqlError::new(LIMIT_EXCEEDED, why));
+                return Err(SqlError::new(SqlState::ProgramLimitExceeded, why));
             };
             self.savepoints.remove(hidden);
         }
@@ -88,11 +89,21 @@ impl Transaction {
         self.check_open()?;
         let found =
             self.savepoints.iter().rposition(|(other, _)| name.chars().take(63).eq(other.chars()));
-        found.ok_or_else(|| SqlError::new("3B001", format!("there is no savepoint {name}")))
+        found.ok_or_else(|| {
+            SqlError::new(
+                SqlState::InvalidSavepointSpecification,
+                format!("there is no savepoint {name}"),
+            )
+        })
     }
 
     fn check_open(&self) -> SqlResult<()> {
-        let closed = || SqlError::new("25P01", "a savepoint needs a transaction: run BEGIN first");
+        let closed = || {
+            SqlError::new(
+                SqlState::NoActiveSqlTransaction,
+                "a savepoint needs a transaction: run BEGIN first",
+            )
+        };
         self.begun.as_ref().map(drop).ok_or_else(closed)
     }
 }

@@ -1,7 +1,7 @@
 //! Frames the messages of a connection. `pgwire` has their layouts, and would accept a gibibyte, so
 //! each length is checked here before its body is read.
 
-use crate::error::{INVALID_ENCODING, LIMIT_EXCEEDED, PROTOCOL_VIOLATION, SqlError, SqlResult};
+use crate::error::{SqlError, SqlResult};
 use crate::limits::{Budget, Reservation};
 use bytes::{Buf, BytesMut};
 use pgwire::messages::{DecodeContext, Message, PgWireFrontendMessage, ProtocolVersion};
@@ -13,6 +13,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::timeout;
+use wellhead_base::SqlState;
 use wellhead_net::stream::Stream;
 
 const MESSAGE_BYTES_MAX: usize = 8 << 20;
@@ -61,7 +62,7 @@ impl Wire {
 
     /// Tells the client why its connection ends, if it still listens.
     pub async fn close_with(&mut self, error: SqlError) {
-        tracing::debug!("a PostgreSQL connection ends: {}", error.message);
+        tracing::debug!("a PostgreSQL connection ends: {}", error.error);
         self.send(&error.into_fatal().response());
         let _ = timeout(LAST_MESSAGE_TIMEOUT, self.flush()).await;
     }
@@ -83,7 +84,9 @@ impl Wire {
     }
 
     async fn read(&mut self, idle: Duration, buffers: &Budget) -> SqlResult<Frame> {
-        let is_idle = |_| SqlError::fatal("57P05", "the connection was idle for too long");
+        let is_idle = |_| {
+            SqlError::fatal(SqlState::IdleSessionTimeout, "the connection was idle for too long")
+        };
         timeout(idle, self.fill(5)).await.map_err(is_idle)??;
         let bytes = 1 + self.length_at(1, MESSAGE_BYTES_MAX)?;
 
@@ -112,7 +115,11 @@ impl Wire {
         match (&self.input[at..]).get_u32() as usize {
             bytes @ ..4 => Err(violation(format!("a message has the length {bytes}"))),
             bytes if bytes > max => Err(SqlError::fatal(
-                if max == MESSAGE_BYTES_MAX { LIMIT_EXCEEDED } else { PROTOCOL_VIOLATION },
+                if max == MESSAGE_BYTES_MAX {
+                    SqlState::ProgramLimitExceeded
+                } else {
+                    SqlState::ProtocolViolation
+                },
                 format!("a message of {bytes} bytes exceeds the limit of {max}"),
             )),
             bytes => Ok(bytes),
@@ -149,7 +156,10 @@ impl Frame {
         if parts.next().is_none() {
             return Err(violation("a statement lacks its final NUL"));
         } else if !is_valid {
-            return Err(SqlError::new(INVALID_ENCODING, "the statement is not valid UTF-8"));
+            return Err(SqlError::new(
+                SqlState::CharacterNotInRepertoire,
+                "the statement is not valid UTF-8",
+            ));
         }
         decode(std::mem::take(&mut self.bytes))
     }
@@ -163,7 +173,7 @@ fn decode(mut frame: BytesMut) -> SqlResult<PgWireFrontendMessage> {
 }
 
 pub fn violation(why: impl ToString) -> SqlError {
-    SqlError::fatal(PROTOCOL_VIOLATION, why.to_string())
+    SqlError::fatal(SqlState::ProtocolViolation, why.to_string())
 }
 
 /// A [`Wire`] for a thread that blocks.
@@ -233,5 +243,5 @@ fn block<T>(
 }
 
 fn shutdown() -> SqlError {
-    SqlError::fatal("57P01", "the broker is shutting down")
+    SqlError::fatal(SqlState::AdminShutdown, "the broker is shutting down")
 }

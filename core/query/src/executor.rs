@@ -1,6 +1,6 @@
 //! DataFusion's settings, and how its errors are worded.
 
-use wellhead_base::{Code, Error};
+use wellhead_base::{Code, Error, SqlState};
 use wellhead_streams::sql::OneOffQuery;
 use wellhead_streams::sql::memory::MemoryLimit;
 
@@ -45,9 +45,10 @@ pub fn execution_error(
         return if error.code == Code::INVALID_ARG { query.place.annotate(&error) } else { error };
     };
     if why.contains("disk space") {
-        return Error::new(Code::FAIL, format!("the query cannot spill more to disk: {why}"));
+        return Error::new(Code::FAIL, format!("the query cannot spill more to disk: {why}"))
+            .with_state(SqlState::DiskFull);
     }
     tracing::debug!("{why}");
     let consumer = if why.contains("Join") { "a join" } else { "the query" };
-    Error::new(Code::FAIL, limit.exceeded(consumer))
+    Error::new(Code::FAIL, limit.exceeded(consumer)).with_state(SqlState::OutOfMemory)
 }

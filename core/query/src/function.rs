@@ -8,7 +8,7 @@ use arrow_array::ArrayRef;
 use arrow_schema::DataType;
 use std::fmt;
 use std::ops::Range;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::failures::{FailureKind, FailureScope};
 
 /// Computes a column from one or more columns of equal length.
@@ -35,11 +35,10 @@ impl Function {
         let result = (self.kernel)(&typed.collect::<Result<Vec<_>>>()?)?;
         let failures = scope.take();
         if let Some(f) = failures.iter().find(|f| f.kind == FailureKind::Cardinality) {
-            return Err(Error::invalid_arg(format!(
-                "the query has {}: {}",
-                f.example,
-                f.kind.advice()
-            )));
+            return Err(Error::sql(
+                SqlState::CardinalityViolation,
+                format!("the query has {}: {}", f.example, f.kind.advice()),
+            ));
         }
         warnings.add_failures(failures);
         cast_exact(&normal(&result), &self.returns)

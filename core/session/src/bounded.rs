@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::error::Cause;
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_client::Admin;
 use wellhead_expr::notice::Notice;
 use wellhead_streams::arrow::arrow_array::{ArrayRef, UInt64Array};
@@ -81,7 +81,9 @@ impl StreamsEngine {
 }
 
 fn plan(query: &OneOffQuery, catalog: &Catalog) -> Result<BoundedPlan> {
-    let needs = |what: &str| Error::invalid_arg(format!("{what} needs {MISSING_ENGINE}"));
+    let needs = |what: &str| {
+        Error::sql(SqlState::FeatureNotSupported, format!("{what} needs {MISSING_ENGINE}"))
+    };
     if matches!(*query.tree, ast::Statement::Copy { .. }) {
         return Err(needs("COPY"));
     }
@@ -91,8 +93,11 @@ fn plan(query: &OneOffQuery, catalog: &Catalog) -> Result<BoundedPlan> {
     catalog.plan_bounded(query, SystemClock::default().wall_ms()).map_err(|e| {
         if e.code == Code::NOT_IMPLEMENTED {
             e.wrapped(Code::INVALID_ARG, format!("{e}. This query needs {MISSING_ENGINE}"))
-        } else if e.typed_cause() == Some(Cause::UnknownFunction) {
-            e.reworded(format!("{e}. More functions come with {MISSING_ENGINE}"))
+                .or_state(SqlState::FeatureNotSupported)
+        } else if ["random", "uuid", "gen_random_uuid"].iter().any(|f| query.mentions(f) > 0)
+            && e.typed_cause() == Some(Cause::UnknownFunction)
+        {
+            e.reworded(format!("{e}. Even in a one-off query, it needs {MISSING_ENGINE}"))
         } else {
             e
         }
@@ -143,9 +148,10 @@ impl BoundedRows {
         };
         // DataFusion keeps late rows, and those whose event time is null or before 1970.
         match self.dropped.dropped_by_time() {
-            Some(late) => {
-                Err(Error::invalid_arg(format!("{late}. This query needs {MISSING_ENGINE}")))
-            }
+            Some(late) => Err(Error::sql(
+                SqlState::FeatureNotSupported,
+                format!("{late}. This query needs {MISSING_ENGINE}"),
+            )),
             None => Ok(rows.map(|rows| (rows, is_whole))),
         }
     }
@@ -192,10 +198,13 @@ impl ResultStream for BoundedRows {
         }
         let Some((rows, is_last)) = self.read(keep_waiting)? else { return Ok(None) };
         if let Some(violation) = self.dropped.cardinality_violation() {
-            return Err(Error::invalid_arg(format!(
-                "the query has {}. If only an intermediate result has them, it needs {MISSING_ENGINE}",
-                violation.first.reason
-            )));
+            return Err(Error::sql(
+                SqlState::CardinalityViolation,
+                format!(
+                    "the query has {}. If only an intermediate result has them, it needs {MISSING_ENGINE}",
+                    violation.first.reason
+                ),
+            ));
         }
         let BoundedPlan { offset, limit, .. } = &mut self.plan;
         let skipped = (rows.len() as u64).min(*offset);
@@ -206,7 +215,7 @@ impl ResultStream for BoundedRows {
         Ok(Some(self.sorted(&rows)?.iter().map(slice).collect()))
     }
 
-    fn failure(&self) -> Option<String> {
+    fn failure(&self) -> Option<Error> {
         self.dropped.failure()
     }
 

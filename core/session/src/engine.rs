@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use wellhead_base::Result;
+use wellhead_base::{Error, Result};
 use wellhead_expr::notice::Notice;
 use wellhead_streams::Schema;
 use wellhead_streams::array::ArrayRef;
@@ -36,7 +36,7 @@ pub trait ResultStream {
     fn warnings(&self) -> Vec<Notice>;
     /// Describes the first value so far that is null because it could not be computed.
     #[doc(hidden)]
-    fn failure(&self) -> Option<String> {
+    fn failure(&self) -> Option<Error> {
         None
     }
     /// Describes the first record so far that was left out because it could not be read.

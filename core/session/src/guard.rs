@@ -4,7 +4,7 @@ use crate::namespace::Namespace;
 use crate::scope::Scope;
 use std::any::Any;
 use std::sync::Arc;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_sql::syntax::Statement;
 use wellhead_streams::Chunk;
 use wellhead_streams::array::Array;
@@ -38,10 +38,13 @@ impl RowBudget {
             self.used_bytes += sliced.unwrap_or_else(|_| column.get_array_memory_size());
         }
         if self.used_bytes > limit_bytes {
-            return Err(Error::invalid_arg(format!(
-                "the rows of this statement exceed the memory limit of {} MiB: select fewer at once",
-                limit_bytes >> 20
-            )));
+            return Err(Error::sql(
+                SqlState::OutOfMemory,
+                format!(
+                    "the rows of this statement exceed the memory limit of {} MiB: select fewer at once",
+                    limit_bytes >> 20
+                ),
+            ));
         }
         Ok(())
     }

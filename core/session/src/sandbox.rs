@@ -2,7 +2,7 @@
 
 use crate::{Namespace, Scope, parse_script};
 use sqlparser::ast;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams_sql::inputs;
 
@@ -56,5 +56,8 @@ fn is_select(tree: &ast::Statement) -> bool {
 }
 
 fn refused(what: &str) -> Error {
-    Error::invalid_arg(format!("{what} needs `wellhead shell`: this server opens no files or URLs"))
+    Error::sql(
+        SqlState::InsufficientPrivilege,
+        format!("{what} needs `wellhead shell`: this server opens no files or URLs"),
+    )
 }

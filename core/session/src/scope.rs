@@ -6,7 +6,7 @@ use crate::topics::{Topics, Usage};
 use std::collections::{BTreeSet, VecDeque};
 use wellhead_base::ids::topic_name_valid;
 use wellhead_base::props::nearest;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::notice::Notice;
 use wellhead_sql::syntax::{Statement, option};
 use wellhead_sql::{is_postgres, parse_definition};
@@ -212,7 +212,7 @@ impl<'a> Resolver<'a> {
             || ", and no topic of that name".to_owned(),
             |near| format!("; did you mean {near}?"),
         );
-        Error::invalid_arg(format!("there is no stream or table {name}{hint}"))
+        Error::sql(SqlState::UndefinedTable, format!("there is no stream or table {name}{hint}"))
     }
 }
 

@@ -153,8 +153,8 @@ impl Session {
         sink.rows(&printable(Chunk::empty(&schema), &types, keeps_physical)?)?;
         while sink.wants_more() {
             let next = result.next(&mut || sink.wants_more())?;
-            if let Some(why) = result.failure() {
-                return Err(Error::invalid_arg(why));
+            if let Some(e) = result.failure() {
+                return Err(e);
             }
             if let Some(why) = refuses_unreadable.then(|| result.unreadable()).flatten() {
                 return Err(Error::new(Code::BAD_MSG, why));

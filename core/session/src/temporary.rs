@@ -4,11 +4,11 @@
 //! hide the cluster's names. The cluster would read such a name as something else, so a statement
 //! that it executes cannot have one.
 
-use crate::namespace::Namespace;
+use crate::namespace::{Namespace, is_file};
 use crate::origin::Origin;
 use crate::scope::Scope;
 use crate::sink::Output;
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_sql::syntax::{Kind, Statement};
 use wellhead_streams::sql::QueryResult;
 use wellhead_streams_sql::{execute, inputs};
@@ -17,10 +17,21 @@ impl Namespace {
     /// Executes the CREATE inside a CREATE TEMPORARY. After an error, nothing has changed.
     pub(crate) fn declare(&mut self, create: &Statement) -> Result<Output> {
         let create = &*self.topics.with_captured_columns(create)?;
-        let Scope { mut catalog, relations, .. } = self.resolve(create, &|_| false)?.complete()?;
+        let name = create.created_name().expect("the parser accepts only declarations");
+        let scope = self.resolve(create, &|_| false)?;
+        if let Some((file, _)) = scope.missing.iter().find(|(name, _)| is_file(name)) {
+            let why =
+                format!("a view cannot read the file {file}: load it, or use WITH in a query");
+            return Err(Error::sql(SqlState::FeatureNotSupported, why));
+        }
+        if scope.relation(name).is_some_and(|own| own.origin != Origin::Declared) {
+            let why = format!("the view would hide {name}, which it reads: give it another name");
+            return Err(Error::sql(SqlState::FeatureNotSupported, why));
+        }
+
+        let Scope { mut catalog, relations, .. } = scope.complete()?;
         let message = confirmation(execute(&mut catalog, create)?.result);
 
-        let name = create.created_name().expect("the parser accepts only declarations");
         let source = catalog.find(name)?.0.source.as_ref();
         if let Some(topic) = source.map(|source| &source.topic)
             && self.topics.find(topic)?.is_none()

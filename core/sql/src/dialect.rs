@@ -8,7 +8,7 @@
 
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 use std::sync::Arc;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::Scalar;
 use wellhead_expr::postgres::zone::Zone;
 
@@ -34,7 +34,7 @@ impl Postgres {
         }
         if !name.contains('/') || Zone::parse(name).is_none() {
             let why = format!("'{name}' is not a time zone: use UTC or a name such as Europe/Oslo");
-            return Err(Error::invalid_arg(why));
+            return Err(Error::sql(SqlState::InvalidParameterValue, why));
         }
         Ok(Postgres { zone: name.into() })
     }

@@ -7,7 +7,7 @@
 pub(crate) use crate::plan::format_duration;
 use serde::ser::{Serialize, SerializeStruct, Serializer};
 use std::fmt;
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_expr::failures::{Failure, FailureKind};
 
 /// The reason that a record was excluded from the results.
@@ -69,7 +69,7 @@ pub(crate) enum DropKind {
     /// A record whose event time is null or before 1970.
     InvalidTime,
     /// A value that could not be computed.
-    Value(FailureKind),
+    Value(FailureKind, SqlState),
     /// A row that a sink does not accept.
     Output,
 }
@@ -119,11 +119,11 @@ impl DroppedRecords {
     }
     /// Counts values that could not be computed. Their rows are kept.
     #[doc(hidden)]
-    pub fn add_failure(&mut self, Failure { kind, count, example, .. }: &Failure) {
+    pub fn add_failure(&mut self, Failure { kind, count, example, state, .. }: &Failure) {
         let first =
             || Example { reason: format!("{example}; {}", kind.advice()), ..Example::default() };
         let source = format!("expression: {}", kind.name());
-        self.add_kind(DropKind::Value(*kind), DropReason::Skipped, &source, *count, first);
+        self.add_kind(DropKind::Value(*kind, *state), DropReason::Skipped, &source, *count, first);
     }
 
     /// Counts a row that a sink does not accept.
@@ -155,15 +155,16 @@ impl DroppedRecords {
     /// The entry of the scalar subqueries that had several rows.
     #[doc(hidden)]
     pub fn cardinality_violation(&self) -> Option<&Entry> {
-        let wanted = DropKind::Value(FailureKind::Cardinality);
-        self.entries.iter().find(|entry| entry.kind == wanted)
+        self.entries.iter().find(|e| matches!(e.kind, DropKind::Value(FailureKind::Cardinality, _)))
     }
 
-    /// The message of a statement that fails with the first value that could not be computed.
+    /// The error of a statement that fails with the first value that could not be computed.
     #[doc(hidden)]
-    pub fn failure(&self) -> Option<String> {
+    pub fn failure(&self) -> Option<Error> {
         self.entries.iter().find_map(|entry| match entry.kind {
-            DropKind::Value(kind) => Some(format!("{}: {}", kind.name(), entry.first.reason)),
+            DropKind::Value(kind, state) => {
+                Some(Error::sql(state, format!("{}: {}", kind.name(), entry.first.reason)))
+            }
             _ => None,
         })
     }
@@ -221,8 +222,8 @@ impl fmt::Display for Entry {
         };
 
         match (kind, count) {
-            (DropKind::Value(failure), 1) => write!(f, "{} in 1 value", failure.name()),
-            (DropKind::Value(failure), n) => write!(f, "{} in {n} values", failure.name()),
+            (DropKind::Value(failure, _), 1) => write!(f, "{} in 1 value", failure.name()),
+            (DropKind::Value(failure, _), n) => write!(f, "{} in {n} values", failure.name()),
             (DropKind::Output, 1) => write!(f, "1 row became a dead letter"),
             (DropKind::Output, n) => write!(f, "{n} rows became dead letters"),
             (_, 1) => write!(f, "1 row of {source} was {outcome}"),

@@ -47,15 +47,8 @@ impl Plan {
             strict,
         };
         for (id, node) in self.nodes.iter().enumerate() {
-            let at = c.node(id, node).map_err(|e| {
-                e.reworded(format!(
-                    "{} (node {id}, {}): {}",
-                    node.name.as_deref().unwrap_or("-"),
-                    node.op.word(),
-                    e.message()
-                ))
-                .naming_plan_node(true)
-            })?;
+            let named = |e: Error| e.in_plan_node(node.name.as_deref(), id, node.op.word());
+            let at = c.node(id, node).map_err(named)?;
             c.of_plan.push(at);
         }
         if !self.nodes.iter().any(|n| matches!(n.op, NodeOp::Source(_))) {

@@ -20,9 +20,8 @@ impl Plan {
         for id in joins {
             let node = &self.nodes[id];
             if let Some(text) = checked.unused_options(node).first() {
-                let name = node.name.as_deref().unwrap_or("-");
-                let text = format!("{name} (node {id}, join): {text}. Remove the option");
-                return Err(Error::invalid_arg(text).naming_plan_node(true));
+                let e = Error::invalid_arg(format!("{text}. Remove the option"));
+                return Err(e.in_plan_node(node.name.as_deref(), id, "join"));
             }
         }
         Ok(())

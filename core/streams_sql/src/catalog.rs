@@ -32,7 +32,7 @@ use serde::{Deserialize, Serialize};
 use statements::article;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_sql::parse::quoted;
 use wellhead_sql::syntax::Statement;
 
@@ -272,7 +272,10 @@ impl Catalog {
     fn check_name(&self, name: &str, if_not_exists: bool) -> Result<bool> {
         let exists = self.contains(name);
         if exists && !if_not_exists {
-            Err(Error::invalid_arg(format!("a stream or table named {name} already exists")))
+            Err(Error::sql(
+                SqlState::DuplicateTable,
+                format!("a stream or table named {name} already exists"),
+            ))
         } else {
             Ok(exists)
         }
@@ -293,7 +296,10 @@ impl Catalog {
                 }
                 None => format!(" among {}", names::listed(all.into_iter())),
             };
-            Error::invalid_arg(format!("there is no stream or table {name}{near}"))
+            Error::sql(
+                SqlState::UndefinedTable,
+                format!("there is no stream or table {name}{near}"),
+            )
         })
     }
 }

@@ -71,7 +71,13 @@ type Error struct {
 	Code    int
 	Flags   uint32
 	Message string
+	// SQLState is meaningful only if the call has executed SQL.
+	SQLState string
 }
+
+// StatementError converts the error of a SQL statement to a kafka.Error. That package sets it,
+// because only it can fill the type's fields.
+var StatementError func(*Error) error
 
 // The tables of a batch, field by field as in wellhead.h.
 type (
@@ -188,7 +194,12 @@ func errorFromC(code C.int32_t, e *C.wh_error) *Error {
 	if code == 0 {
 		return nil
 	}
-	return &Error{Code: int(code), Flags: uint32(e.flags), Message: C.GoStringN(&e.message[0], C.int(e.message_len))}
+	return &Error{
+		Code:     int(code),
+		Flags:    uint32(e.flags),
+		Message:  C.GoStringN(&e.message[0], C.int(e.message_len)),
+		SQLState: C.GoString(&e.sql_state[0]),
+	}
 }
 
 func bytesPtr(b []byte) *C.uint8_t { return (*C.uint8_t)(unsafe.Pointer(unsafe.SliceData(b))) }

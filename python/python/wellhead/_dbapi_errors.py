@@ -4,7 +4,7 @@ import builtins
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from ._wellhead import KafkaError, KafkaException
+from ._wellhead import KafkaException
 
 
 class Warning(builtins.Warning):
@@ -12,7 +12,18 @@ class Warning(builtins.Warning):
 
 
 class Error(Exception):
-    """The base of a connection's exceptions."""
+    """The base of a connection's exceptions.
+
+    `sqlstate` is PostgreSQL's code, such as `"23505"`, and `position` the line and column in the
+    script. A violation has its `table_name`, and a `column_name` or `constraint_name`. Each is None
+    if it is unknown.
+    """
+
+    sqlstate: str | None = None
+    position: tuple[int, int] | None = None
+    table_name: str | None = None
+    column_name: str | None = None
+    constraint_name: str | None = None
 
 
 class InterfaceError(Error):
@@ -35,7 +46,7 @@ class OperationalError(DatabaseError):
 
 
 class DataError(DatabaseError):
-    """Not raised: an invalid value is a `ProgrammingError`."""
+    """A value is invalid or cannot be computed, as in a division by zero."""
 
 
 class IntegrityError(DatabaseError):
@@ -47,7 +58,11 @@ class InternalError(DatabaseError):
 
 
 class NotSupportedError(DatabaseError):
-    """Not raised: an unsupported statement is a `ProgrammingError`."""
+    """The statement uses a feature that Wellhead lacks. The message names an alternative."""
+
+
+#: By the class of a SQLSTATE, which is its first two characters.
+_CLASSES: dict[str, type[Error]] = {"0A": NotSupportedError, "22": DataError, "23": IntegrityError}
 
 
 @contextmanager
@@ -55,8 +70,20 @@ def translated() -> Iterator[None]:
     try:
         yield
     except (ValueError, TypeError) as e:
-        raise ProgrammingError(str(e)) from None
+        kind = _CLASSES.get(_class_of(e), ProgrammingError)
+        raise _with_details(kind(str(e)), e) from None
     except KafkaException as e:
-        if e.args[0].code() == KafkaError.INVALID_RECORD:
-            raise IntegrityError(e.args[0].str()) from None
-        raise OperationalError(e.args[0].str()) from e
+        if _class_of(e) == "23":
+            raise _with_details(IntegrityError(e.args[0].str()), e) from None
+        raise _with_details(OperationalError(e.args[0].str()), e) from e
+
+
+def _class_of(native: Exception) -> str:
+    state: str = getattr(native, "_sql_details", [""])[0]
+    return state[:2]
+
+
+def _with_details(error: Error, native: Exception) -> Error:
+    names = ("sqlstate", "position", "table_name", "column_name", "constraint_name")
+    vars(error).update(zip(names, getattr(native, "_sql_details", ()), strict=False))
+    return error

@@ -163,11 +163,6 @@ fn rebuild_readers(admin: &Admin, job: &Job, is_dry_run: bool) -> Result<Vec<Str
         Err(e) if matches!(e.code, Code::UNSUPPORTED_FEATURE | Code::UNSUPPORTED_VERSION) => {
             Ok(Vec::new())
         }
-        Err(e) if e.code == Code::INVALID_REQUEST => Ok(vec![format!(
-            "this cluster's release does not rebuild stored queries: drop any that read {}, and \
-             create them again",
-            job.topic
-        )]),
         report => report,
     }
 }

@@ -9,7 +9,7 @@ use crate::stderr::{note, print_status};
 use std::time::Duration;
 use wellhead::streams::sql::Catalog;
 use wellhead::{Code, Error};
-use wellhead_session::{Connection, Output, Parameters, RowSink, is_file};
+use wellhead_session::{BoundScript, Connection, Output, Parameters, RowSink, is_file};
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams_sql::inputs;
 
@@ -83,20 +83,20 @@ impl Session {
     /// fails ends it.
     pub fn script(&mut self, text: &str) -> CommandResult {
         let bound = self.parameters.bind(text)?;
-        self.run_script(&bound.text).map_err(|f| f.map_message(|m| bound.relocate_message(m)))
-    }
-
-    fn run_script(&mut self, text: &str) -> CommandResult {
+        let text = &bound.text;
         if self.is_dry_run {
             self.check_reachable()?;
             let (client, text) =
                 (&self.connection.names().client, self.connection.with_dialect(text));
-            let report = client.dry_run(&text, self.cluster.timeout);
+            let report =
+                client.dry_run(&text, self.cluster.timeout).map_err(|e| bound.relocate(&e));
             return print::plan(self.json, &report.map_err(|e| self.cluster.failure(&e))?.message);
         }
 
-        let (script, keep_waiting) = (self.connection.parse(text)?, self.signals.not_interrupted());
-        let outcome = (0..script.len()).try_for_each(|at| self.run(&script, at, &keep_waiting));
+        let script = self.connection.parse(text).map_err(|e| bound.relocate(&e))?;
+        let keep_waiting = self.signals.not_interrupted();
+        let outcome =
+            (0..script.len()).try_for_each(|at| self.run(&bound, &script, at, &keep_waiting));
         match self.signals.exit_code().filter(|_| !keep_waiting()) {
             Some(code) => outcome.map_err(|failure| failure.with_exit_code(code)),
             None => outcome,
@@ -105,6 +105,7 @@ impl Session {
 
     fn run(
         &mut self,
+        bound: &BoundScript,
         script: &[Parsed],
         at: usize,
         keep_waiting: &dyn Fn() -> bool,
@@ -115,10 +116,10 @@ impl Session {
         }
         self.check_reachable_for(&parsed.statement)?;
         if parsed.statement.is_read() {
-            return self.read(parsed, keep_waiting);
+            return self.read(bound, parsed, keep_waiting);
         }
         let output = self.connection.statement(script, at, &mut || keep_waiting());
-        self.print_change(&output.map_err(|e| self.failure(&e))?)
+        self.print_change(&output.map_err(|e| self.failure(&bound.relocate(&e)))?)
     }
 
     /// SET and a query of files and constants need no broker.
@@ -138,11 +139,16 @@ impl Session {
         }
     }
 
-    fn read(&mut self, parsed: &Parsed, keep_waiting: &dyn Fn() -> bool) -> CommandResult {
+    fn read(
+        &mut self,
+        bound: &BoundScript,
+        parsed: &Parsed,
+        keep_waiting: &dyn Fn() -> bool,
+    ) -> CommandResult {
         let mut terminal = Terminal::new(self.json, keep_waiting);
         match self.connection.read(parsed, &mut terminal) {
             Err(e) if e.code != Code::INTR || terminal.wants_more() => {
-                Err(self.cluster.failure(&e))
+                Err(self.cluster.failure(&bound.relocate(&e)))
             }
             // A signal is the normal end of a query with EMIT.
             _ if terminal.is_interrupted && !matches!(parsed.statement, Statement::Select(_)) => {

@@ -130,7 +130,7 @@ impl Session {
         }
         // A connection fails the query for a value that cannot be computed.
         if let Some(failure) = answer.warnings().failures().iter().next() {
-            return Err(wellhead_base::Error::invalid_arg(failure.as_error()));
+            return Err(failure.to_error());
         }
         for u in answer.warnings().all() {
             lines.push(format!(

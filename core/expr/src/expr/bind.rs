@@ -15,7 +15,7 @@ use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, BooleanArray};
 use std::fmt;
 use std::sync::Arc;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 /// A type-checked expression that can be evaluated over chunks of one schema.
 #[derive(Clone)]
@@ -40,10 +40,10 @@ impl Bound {
     pub fn condition(expr: &Expr, schema: &Schema) -> Result<Bound> {
         let typed = bind(expr, schema, 0)?;
         if !matches!(typed.ty, None | Some(Type::Bool)) {
-            return Err(Error::invalid_arg(format!(
-                "the condition {expr} is {}, not bool",
-                name(typed.ty.as_ref())
-            )));
+            return Err(Error::sql(
+                SqlState::DatatypeMismatch,
+                format!("the condition {expr} is {}, not bool", name(typed.ty.as_ref())),
+            ));
         }
         let typed = coerce(typed, &Type::Bool, expr)?;
         Ok(Bound { node: typed.node, ty: Type::Bool, text: expr.to_string().into() })
@@ -74,7 +74,10 @@ impl Bound {
     /// which [`Chunk::filter`] treats as false.
     pub fn filter(&self, chunk: &Chunk) -> Result<BooleanArray> {
         if self.ty != Type::Bool {
-            return Err(Error::invalid_arg(format!("{self:?} is not a condition")));
+            return Err(Error::sql(
+                SqlState::DatatypeMismatch,
+                format!("{self:?} is not a condition"),
+            ));
         }
         Ok(self.eval(chunk)?.as_boolean().clone())
     }
@@ -87,10 +90,13 @@ impl fmt::Debug for Bound {
 
 fn bind(expr: &Expr, schema: &Schema, depth: usize) -> Result<TypedNode> {
     if depth > DEPTH_MAX {
-        return Err(Error::invalid_arg(format!(
-            "the expression is nested more than {DEPTH_MAX} deep; compute parts of it in an \
+        return Err(Error::sql(
+            SqlState::StatementTooComplex,
+            format!(
+                "the expression is nested more than {DEPTH_MAX} deep; compute parts of it in an \
              earlier step"
-        )));
+            ),
+        ));
     }
 
     match expr {
@@ -116,10 +122,13 @@ fn bind(expr: &Expr, schema: &Schema, depth: usize) -> Result<TypedNode> {
             for (condition, then) in when {
                 let c = bind(condition, schema, depth + 1)?;
                 if !matches!(c.ty, None | Some(Type::Bool)) {
-                    return Err(Error::invalid_arg(format!(
-                        "the condition {condition} of a CASE is {}, not bool",
-                        name(c.ty.as_ref())
-                    )));
+                    return Err(Error::sql(
+                        SqlState::DatatypeMismatch,
+                        format!(
+                            "the condition {condition} of a CASE is {}, not bool",
+                            name(c.ty.as_ref())
+                        ),
+                    ));
                 }
                 conditions.push(coerce(c, &Type::Bool, condition)?);
                 values.push(bind(then, schema, depth + 1)?);
@@ -134,7 +143,7 @@ fn bind(expr: &Expr, schema: &Schema, depth: usize) -> Result<TypedNode> {
         }
         Expr::Cast { expr: inner, to } => {
             let from = bind(inner, schema, depth + 1)?;
-            convert(from, to).map_err(|e| Error::invalid_arg(format!("{expr}: {}", e.message())))
+            convert(from, to).map_err(|e| e.reworded(format!("{expr}: {e}")))
         }
     }
 }
@@ -177,12 +186,10 @@ fn call(f: &'static Function, source: &[Expr], schema: &Schema, depth: usize) ->
             (a, usize::MAX) => format!("at least {a}"),
             (a, b) => format!("{a} to {b}"),
         };
-        return Err(Error::invalid_arg(format!(
-            "{} takes {want} arguments, not {}: {}",
-            f.name,
-            source.len(),
-            f.doc
-        )));
+        return Err(Error::sql(
+            SqlState::UndefinedFunction,
+            format!("{} takes {want} arguments, not {}: {}", f.name, source.len(), f.doc),
+        ));
     }
     if let lambdas @ [_, ..] = &source[list.len()..] {
         // Each level of lambdas multiplies the work, so few of them reach the depth limit.
@@ -217,6 +224,10 @@ const UNIFYING: [&str; 12] = [
 ];
 
 fn bind_function(f: &'static Function, mut args: Args<'_>) -> Result<TypedNode> {
+    if !f.deterministic {
+        // A kernel with only constant arguments would run once for a whole batch.
+        args.list.clear();
+    }
     match (f.bind)(&mut args)? {
         BoundCall::Kernel(ty, mut kernel) => {
             if let Some(fallible) = Fallible::of(f.name) {

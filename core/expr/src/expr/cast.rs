@@ -28,7 +28,7 @@ use arrow_array::{
 use std::borrow::Cow;
 use std::fmt::{NumBuffer, Write};
 use std::sync::Arc;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 /// Rounds to an int. Returns `None` on overflow.
 fn rounded(x: f64) -> Option<i64> {
@@ -65,7 +65,8 @@ pub(crate) fn kernel(from: &Type, to: &Type) -> Result<Kernel> {
 }
 
 fn unchecked(from: &Type, to: &Type) -> Result<Kernel> {
-    let none = || Error::invalid_arg(format!("there is no cast from {from} to {to}"));
+    let none =
+        || Error::sql(SqlState::CannotCoerce, format!("there is no cast from {from} to {to}"));
     if to.is_nested() {
         return nested::kernel(from, to)?.ok_or_else(none);
     }

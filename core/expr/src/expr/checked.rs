@@ -8,6 +8,7 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type};
 use arrow_array::{Array, ArrayRef};
 use std::sync::Arc;
+use wellhead_base::SqlState;
 
 /// Longer values are cut in an example.
 const EXAMPLE_CHARS_MAX: usize = 48;
@@ -114,7 +115,36 @@ impl Check {
             failed.partition(|row| kind == FailureKind::DivisionByZero && !is_zero(&args[1], *row));
         for (kind, rows) in [(FailureKind::Overflow, overflows), (kind, others)] {
             let (check, args) = (self.clone(), args.to_vec());
-            failures::record(kind, &rows, Box::new(move |row| check.example(&args, row)));
+            let first = move |row| (check.example(&args, row), check.state(kind, &args, row));
+            failures::record(kind, &rows, Box::new(first));
+        }
+    }
+
+    fn state(&self, kind: FailureKind, args: &[Value], row: usize) -> SqlState {
+        let function = match (&self.operation, &self.types[0]) {
+            (Fallible::Function(name, _), _) => *name,
+            (Fallible::Cast(to), Type::String) => {
+                let text = args[0].array().as_string::<i32>().value(args[0].index(row));
+                return invalid_text_state(to, text);
+            }
+            (Fallible::Cast(_), Type::Json) => return SqlState::InvalidParameterValue,
+            (Fallible::Cast(_), _) => return SqlState::NumericValueOutOfRange,
+        };
+
+        match function {
+            "ln" | "log" | "log10" | "log2" => SqlState::InvalidArgumentForLogarithm,
+            "sqrt" | "pow" | "power" => SqlState::InvalidArgumentForPowerFunction,
+            "sin" | "cos" | "tan" | "cot" | "asin" | "acos" | "factorial" => {
+                SqlState::NumericValueOutOfRange
+            }
+            "width_bucket" => SqlState::InvalidArgumentForWidthBucketFunction,
+            "make_date" | "make_time" | "make_timestamp" => SqlState::DatetimeFieldOverflow,
+            "to_timestamp" | "parse_timestamp" => SqlState::InvalidDatetimeFormat,
+            "pattern" | "similar" | "regexp_replace" => SqlState::InvalidRegularExpression,
+            "substring" => SqlState::SubstringError,
+            "varchar" => SqlState::StringDataRightTruncation,
+            "chr" => SqlState::ProgramLimitExceeded,
+            _ => kind.state(),
         }
     }
 
@@ -132,6 +162,27 @@ impl Check {
             (Fallible::Function(name, _), [a, b]) if name.len() == 1 => format!("{a} {name} {b}"),
             (Fallible::Function(name, _), _) => format!("{name}({})", values.join(", ")),
         }
+    }
+}
+
+/// The SQLSTATE of a text that is no value of the named type. One with the right syntax is out of
+/// range.
+pub fn invalid_text_state(type_name: &str, text: &str) -> SqlState {
+    let text = text.trim();
+    let is_numeric_time = text.starts_with(|c: char| c.is_ascii_digit())
+        && text.contains(['-', '/', ':'])
+        && text.chars().all(|c| c.is_ascii_digit() || "-/:.+ TZ".contains(c));
+
+    match type_name.split([' ', '(']).next().unwrap_or_default() {
+        "date" | "time" | "timestamp" if is_numeric_time => SqlState::DatetimeFieldOverflow,
+        "date" | "time" | "timestamp" | "interval" => SqlState::InvalidDatetimeFormat,
+        "smallint" | "integer" | "int" | "bigint" if text.parse::<i128>().is_ok() => {
+            SqlState::NumericValueOutOfRange
+        }
+        "numeric" | "decimal" if text.parse::<f64>().is_ok_and(f64::is_finite) => {
+            SqlState::NumericValueOutOfRange
+        }
+        _ => SqlState::InvalidTextRepresentation,
     }
 }
 

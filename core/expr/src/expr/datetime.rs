@@ -3,7 +3,7 @@
 use crate::calendar;
 pub(crate) use crate::calendar::{DAY_MS, date_of, days_of};
 use crate::spelling::nearest;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 /// Formats as `2024-01-31T12:00:00.000Z`. Returns `None` for years outside 0 to 9999.
 pub fn format_millis(ms: i64) -> Option<String> {
@@ -41,9 +41,10 @@ pub fn parse_duration(text: &str) -> Result<i64> {
     let (_, ms) = parse_parts(text, false)?;
     // Allow for floating-point error in fractional units.
     if (ms - ms.round()).abs() > 1e-3 {
-        return Err(Error::invalid_arg(format!(
-            "'{text}' is not a valid duration: it is not a whole number of milliseconds"
-        )));
+        return Err(Error::sql(
+            SqlState::InvalidDatetimeFormat,
+            format!("'{text}' is not a valid duration: it is not a whole number of milliseconds"),
+        ));
     }
     Ok(ms.round() as i64)
 }
@@ -52,8 +53,12 @@ pub(crate) fn parse_interval(text: &str, calendar: bool) -> Result<(i64, i64)> {
     parse_parts(text, calendar).map(|(months, ms)| (months, ms.round() as i64))
 }
 fn parse_parts(text: &str, calendar: bool) -> Result<(i64, f64)> {
-    let invalid =
-        |what: String| Error::invalid_arg(format!("'{text}' is not a valid duration: {what}"));
+    let invalid = |what: String| {
+        Error::sql(
+            SqlState::InvalidDatetimeFormat,
+            format!("'{text}' is not a valid duration: {what}"),
+        )
+    };
     let mut rest = text.trim();
     let (mut total, mut months) = (0f64, 0i64);
     if rest.is_empty() {
@@ -116,9 +121,9 @@ pub(crate) fn unit_millis(unit: &str) -> Result<i64> {
         let known: Vec<&str> = UNITS.iter().map(|(n, _)| *n).collect();
         let near = nearest(full, &known).map_or_default(|n| format!("; did you mean {n}?"));
         let shown = if unit.is_empty() { "nothing".to_owned() } else { format!("\"{unit}\"") };
-        Error::invalid_arg(format!(
-            "{shown} is not a unit: use {} (or ms, s, m, h, d, w){near}",
-            known.join(", ")
-        ))
+        Error::sql(
+            SqlState::InvalidParameterValue,
+            format!("{shown} is not a unit: use {} (or ms, s, m, h, d, w){near}", known.join(", ")),
+        )
     })
 }

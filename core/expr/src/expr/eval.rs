@@ -235,7 +235,7 @@ pub(super) fn value(node: &BoundNode, chunk: &Chunk) -> Result<Value> {
             failures::record(
                 kind,
                 &(0..rows).collect::<Vec<_>>(),
-                Box::new(move |_| failure.example.clone()),
+                Box::new(move |_| (failure.example.clone(), failure.state)),
             );
             Value::Scalar(a.clone())
         }

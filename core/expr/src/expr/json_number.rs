@@ -141,7 +141,8 @@ pub(super) fn round(exact: TypedNode) -> Result<TypedNode> {
             .collect();
         let result = floats(&numbers);
         let example = move |i| Number(numbers.value(i)).integer().unwrap_or_default().to_string();
-        failures::record(FailureKind::Rounded, &rounded, Box::new(example));
+        let first = move |row| (example(row), FailureKind::Rounded.state());
+        failures::record(FailureKind::Rounded, &rounded, Box::new(first));
         Ok(result)
     });
     node_as(Role::Rounding, vec![exact], Type::Float, kernel, true)
@@ -216,7 +217,8 @@ fn remainder() -> Kernel {
         let example = move |row| {
             format!("{} % 0", Number(NumberArg::of::<Decimal128Type>(&dividend).get(row)).float())
         };
-        failures::record(FailureKind::DivisionByZero, &failed, Box::new(example));
+        let first = move |row| (example(row), FailureKind::DivisionByZero.state());
+        failures::record(FailureKind::DivisionByZero, &failed, Box::new(first));
         let defined: NullBuffer = (0..rows).map(|i| divisor.get(i) != 0).collect();
         let values = result.as_primitive::<Decimal128Type>().values().clone();
         Ok(column(Decimal128Array::new(values, NullBuffer::union(nulls.as_ref(), Some(&defined)))))

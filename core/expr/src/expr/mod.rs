@@ -32,6 +32,7 @@ pub(crate) mod zone;
 
 pub use bind::Bound;
 pub use build::{CaseBuilder, call, case, col, lit};
+pub use checked::invalid_text_state;
 pub use datetime::{format_millis, parse_duration, parse_millis};
 #[doc(hidden)]
 pub use display::ident;

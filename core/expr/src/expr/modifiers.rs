@@ -6,7 +6,7 @@
 
 use super::{Expr, Scalar, call, lit};
 use std::fmt;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 const MODIFIERS: &str = "_modifiers";
 
@@ -77,7 +77,10 @@ impl Modifiers {
         } else {
             return Ok(());
         };
-        Err(Error::invalid_arg(format!("{refused} is not supported inside {function}()")))
+        Err(Error::sql(
+            SqlState::FeatureNotSupported,
+            format!("{refused} is not supported inside {function}()"),
+        ))
     }
 
     /// Writes a call as SQL. `rest` are the arguments after the first.

@@ -26,7 +26,7 @@ use arrow_array::{
 use std::fmt;
 use std::sync::Arc;
 use wellhead_base::error::Cause;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 /// Keeps the memory of a bound expression proportional to its text.
 const FOLDING_GROWTH_BYTES_MAX: usize = 4096;
@@ -158,9 +158,12 @@ pub(super) fn coerce(from: TypedNode, to: &Type, source: &Expr) -> Result<TypedN
         _ => ty.is_nested() && supertype(to, ty).as_ref() == Some(to),
     };
     if !allowed {
-        return Err(Error::invalid_arg(format!(
-            "{source} is {ty}, but {to} is required: write CAST({source} AS {to}) to convert it"
-        )));
+        return Err(Error::sql(
+            SqlState::UndefinedFunction,
+            format!(
+                "{source} is {ty}, but {to} is required: write CAST({source} AS {to}) to convert it"
+            ),
+        ));
     }
     let was_null = from.constant().is_some_and(|c| c.is_null(0));
     let text = from
@@ -171,7 +174,10 @@ pub(super) fn coerce(from: TypedNode, to: &Type, source: &Expr) -> Result<TypedN
     if let Some(text) = text
         && typed.constant().is_some_and(|c| c.is_null(0))
     {
-        return Err(Error::invalid_arg(format!("'{text}' is not a {to}")));
+        return Err(Error::sql(
+            SqlState::InvalidTextRepresentation,
+            format!("'{text}' is not a {to}"),
+        ));
     }
     Ok(typed)
 }

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::thread::LocalKey;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 pub(super) const CALL: &str = "user_function";
 
@@ -37,9 +37,10 @@ impl Signature {
         let args: Vec<Expr> = args.into_iter().collect();
         if args.len() != self.args.len() {
             let (name, declared, given) = (&self.name, self.args.len(), args.len());
-            return Err(Error::invalid_arg(format!(
-                "{name} takes {declared} argument(s), not {given}"
-            )));
+            return Err(Error::sql(
+                SqlState::UndefinedFunction,
+                format!("{name} takes {declared} argument(s), not {given}"),
+            ));
         }
         let head = [lit(self.name.as_str()), lit(self.returns.to_string())];
         let typed = self.args.iter().zip(args).flat_map(|(ty, arg)| [lit(ty.to_string()), arg]);

@@ -16,7 +16,7 @@ use arrow_array::{
 };
 use arrow_schema::{DataType, FieldRef, IntervalUnit, TimeUnit};
 use std::sync::Arc;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 const TIME: DataType = DataType::Time64(TimeUnit::Microsecond);
 const DURATION: DataType = DataType::Duration(TimeUnit::Millisecond);
@@ -145,7 +145,9 @@ fn import_scalars(ty: &SqlType, array: &ArrayRef) -> Result<ArrayRef> {
 }
 
 fn export_scalars(ty: &SqlType, array: &ArrayRef) -> Result<ArrayRef> {
-    let invalid = |value: &str| Error::invalid_arg(format!("'{value}' is not a valid {ty}"));
+    let invalid = |value: &str| {
+        Error::sql(SqlState::InvalidTextRepresentation, format!("'{value}' is not a valid {ty}"))
+    };
     let texts = || Ok::<_, Error>(cast(array, &DataType::Utf8)?.as_string::<i32>().clone());
     Ok(match ty {
         SqlType::Date => Arc::new(millis(array)?.try_unary::<_, Date32Type, _>(|ms| {

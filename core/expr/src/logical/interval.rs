@@ -4,7 +4,7 @@ use super::time;
 use crate::calendar::{DAY_MS, date_of, days_in};
 use crate::expr::datetime::parse_interval;
 use std::fmt;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 /// As in PostgreSQL, comparisons and fractions take a month as 30 days.
 const MONTH_MS: i64 = 30 * DAY_MS;
@@ -27,7 +27,9 @@ impl Interval {
 
     /// Parses numbers with units and an optional `HH:MM:SS`, or ISO 8601 (`P1M2DT3H`).
     pub fn parse(text: &str) -> Result<Interval> {
-        let invalid = || Error::invalid_arg(format!("'{text}' is not a valid interval"));
+        let invalid = || {
+            Error::sql(SqlState::InvalidDatetimeFormat, format!("'{text}' is not a valid interval"))
+        };
         if let Some(fields) = text.trim().strip_prefix("-P") {
             let Interval { months, ms } = Interval::parse(&format!("P{fields}"))?;
             return Ok(Interval { months: months.checked_neg().ok_or_else(invalid)?, ms: -ms });

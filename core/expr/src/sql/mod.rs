@@ -3,4 +3,4 @@
 pub mod names;
 mod position;
 
-pub use position::{Position, split_position};
+pub use position::Position;

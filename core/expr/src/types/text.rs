@@ -9,7 +9,7 @@ use crate::logical::SqlType;
 use serde::{Deserialize, Serialize};
 use sqlparser::ast;
 use std::fmt;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 impl Type {
     /// Parses a type name. SQL, Python and Arrow aliases are accepted.
@@ -50,11 +50,14 @@ impl Type {
             "timestamp" | "timestamp[ms]" | "timestamp_ltz" | "datetime" => Type::Timestamp,
             "json" => Type::Json,
             _ => {
-                return Err(Error::invalid_arg(format!(
-                    "\"{t}\" is not a type: use bool, int, float, decimal(precision, scale), \
+                return Err(Error::sql(
+                    SqlState::UndefinedObject,
+                    format!(
+                        "\"{t}\" is not a type: use bool, int, float, decimal(precision, scale), \
                      string, bytes, {time_types}, json, list<type>, struct<name: type, ...> or \
                      map<key, value>"
-                )));
+                    ),
+                ));
             }
         })
     }
@@ -173,7 +176,10 @@ fn parse(
     scalar: &dyn Fn(&str, usize) -> Result<SqlType>,
 ) -> Result<SqlType> {
     if depth > DEPTH_MAX {
-        return Err(Error::invalid_arg(format!("a type is nested more than {DEPTH_MAX} deep")));
+        return Err(Error::sql(
+            SqlState::StatementTooComplex,
+            format!("a type is nested more than {DEPTH_MAX} deep"),
+        ));
     }
     let text = text.trim();
     let inner = |text: &str| parse(text, depth + 1, scalar);
@@ -211,10 +217,13 @@ fn parse_decimal_arguments(t: &str, rest: &str) -> Result<Type> {
     match numbers.as_deref() {
         Some([precision]) => Type::decimal(*precision, 0),
         Some([precision, scale]) => Type::decimal(*precision, *scale),
-        _ => Err(Error::invalid_arg(format!(
-            "\"{t}\" is not a type: write decimal(10,2) for 10 digits with 2 decimal places; \
+        _ => Err(Error::sql(
+            SqlState::UndefinedObject,
+            format!(
+                "\"{t}\" is not a type: write decimal(10,2) for 10 digits with 2 decimal places; \
              the maximum precision is {DIGITS_MAX}"
-        ))),
+            ),
+        )),
     }
 }
 

@@ -9,7 +9,7 @@ use super::drops::topic_id;
 use super::node::{Node, REQUEST_TIMEOUT};
 use super::session::Session;
 use crate::catalog::{Adoption, Object};
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_broker::extension::{Identity, Kind, Operation};
 use wellhead_streams::plan::Checked;
 use wellhead_streams::run::admin::Applications;
@@ -38,10 +38,13 @@ pub fn parse(
     let Some(application) = option else { return Ok(None) };
     let is_hex = |digits: &str| digits.len() >= 16 && digits.bytes().all(|b| b.is_ascii_hexdigit());
     if !application.strip_prefix(PREFIX).is_some_and(is_hex) {
-        return Err(Error::invalid_arg(format!(
-            "the option application is '{application}', but must be an id such as \
+        return Err(Error::sql(
+            SqlState::InvalidParameterValue,
+            format!(
+                "the option application is '{application}', but must be an id such as \
              '{PREFIX}0123456789abcdef': `wellhead group list` shows them"
-        )));
+            ),
+        ));
     }
     Ok(Some(Adoption { application, by: object.id }))
 }

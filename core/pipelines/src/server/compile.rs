@@ -15,7 +15,7 @@ use crate::catalog::{
 use crate::protocol::{Execute, random_id};
 use std::collections::BTreeSet;
 use wellhead_base::error::Cause;
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_session::identity::is_same_definition;
 use wellhead_sql::syntax::{CreateSink, Parsed, Statement};
 use wellhead_streams::plan::{JsonText, NodeOp, Plan, Source};
@@ -205,11 +205,14 @@ impl Compiler<'_> {
             Some(old) if old.member_of.is_some() => {
                 self.session.check_may_change(old).map(|()| None)
             }
-            Some(old) => Err(Error::invalid_arg(format!(
-                "the {} {} already exists: use CREATE OR REPLACE or IF NOT EXISTS",
-                old.kind(),
-                old.name
-            ))),
+            Some(old) => Err(Error::sql(
+                SqlState::DuplicateTable,
+                format!(
+                    "the {} {} already exists: use CREATE OR REPLACE or IF NOT EXISTS",
+                    old.kind(),
+                    old.name
+                ),
+            )),
         }
     }
 
@@ -480,9 +483,10 @@ fn parse_max_ahead(option: Option<String>) -> Result<Option<i64>> {
     let Some(text) = option else { return Ok(None) };
     let duration_ms = wellhead_streams::expr::parse_duration(&text).ok().filter(|ms| *ms >= 0);
     duration_ms.map(Some).ok_or_else(|| {
-        Error::invalid_arg(format!(
-            "the option max_ahead is '{text}', but must be a duration such as '5 minutes'"
-        ))
+        Error::sql(
+            SqlState::InvalidParameterValue,
+            format!("the option max_ahead is '{text}', but must be a duration such as '5 minutes'"),
+        )
     })
 }
 
@@ -492,10 +496,13 @@ fn size(option: &str, text: &str, min_bytes: u64, stored: Option<u64>) -> Result
     let parse = |text: &str| parse_size(option, text).ok().map(|bytes| bytes as u64);
     let kept = stored.filter(|bytes| parse(text.trim_suffix(['B', 'b'])) == Some(*bytes));
     kept.or_else(|| parse(text)).filter(|bytes| *bytes >= min_bytes).ok_or_else(|| {
-        Error::invalid_arg(format!(
-            "the option {option} is '{text}', but must be a size of at least '{} MB'",
-            min_bytes / 1_000_000
-        ))
+        Error::sql(
+            SqlState::InvalidParameterValue,
+            format!(
+                "the option {option} is '{text}', but must be a size of at least '{} MB'",
+                min_bytes / 1_000_000
+            ),
+        )
     })
 }
 
@@ -510,7 +517,9 @@ fn text(value: Scalar) -> String {
 
 fn parse_backfill(option: Option<String>) -> Result<Option<bool>> {
     let parsed = option.map(|text| text.to_lowercase().parse()).transpose();
-    parsed.map_err(|_| Error::invalid_arg("the option backfill must be true or false"))
+    parsed.map_err(|_| {
+        Error::sql(SqlState::InvalidParameterValue, "the option backfill must be true or false")
+    })
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use crate::protocol::Executed;
 use crate::protocol::Status;
 use std::collections::BTreeMap;
 use wellhead_base::ids::topic_name_valid;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_broker::extension::{Identity, Kind, Operation};
 use wellhead_client::admin::{ConfigResource, ResourceType};
 use wellhead_sql::syntax::RecoveryAction;
@@ -99,7 +99,10 @@ pub fn apply(
     let error = session.status(object).error.unwrap_or_default();
     let Object { name, job, recovery, desired, .. } = object;
     if job.is_none() {
-        return Err(Error::invalid_arg(format!("{name} has no query: see SHOW QUERIES")));
+        return Err(Error::sql(
+            SqlState::WrongObjectType,
+            format!("{name} has no query: see SHOW QUERIES"),
+        ));
     }
 
     let when = if *desired == DesiredState::Running { "" } else { " after RESUME" };

@@ -4,7 +4,7 @@ use super::checks::{check_is_user_topic, uses_topic};
 use super::session::Session;
 use crate::catalog::{Catalog, DesiredState, Object, ObjectId};
 use crate::protocol::Executed;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_broker::extension::Operation;
 use wellhead_sql::parse::parse_stored;
 
@@ -34,12 +34,15 @@ pub fn dropped(
         user.or_else(|| remaining().find(|o| topics.iter().any(|t| uses_topic(o, t))))
     {
         let name = object.names().find(|name| user.uses.contains(*name)).unwrap_or(&object.name);
-        return Err(Error::invalid_arg(if session.is_visible(user) {
-            let removal = removal(&session.catalog, user);
-            format!("{} uses {name} or its topic: {removal} first", user.name)
-        } else {
-            format!("another user's object uses {name} or its topic: have it dropped first")
-        }));
+        return Err(Error::sql(
+            SqlState::DependentObjectsStillExist,
+            if session.is_visible(user) {
+                let removal = removal(&session.catalog, user);
+                format!("{} uses {name} or its topic: {removal} first", user.name)
+            } else {
+                format!("another user's object uses {name} or its topic: have it dropped first")
+            },
+        ));
     }
 
     let mut ids = Vec::new();

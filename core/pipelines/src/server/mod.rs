@@ -274,5 +274,5 @@ fn await_query(session: &Session<'_>, query: &Object, request: &NodeRequest) -> 
         }
         (Some(node), _) => scale_out::catch_up(session, query, node, request),
     };
-    outcome.map_err(|e| Error::new(e.code, format!("the query {}: {}", query.name, e.message())))
+    outcome.map_err(|e| e.reworded(format!("the query {}: {e}", query.name)))
 }

@@ -22,7 +22,7 @@ use super::session::Session;
 use crate::catalog::{Instances, Object};
 use crate::edit::impact::{Action, Impact, checked_plan};
 use crate::protocol::{NodeRequest, try_again};
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_broker::extension::Identity;
 use wellhead_client::TopicPartition;
 use wellhead_client::admin::GroupDescription;
@@ -36,9 +36,12 @@ const INSTANCES_MAX: u16 = 64;
 pub fn parse(option: Option<String>, old: Option<&Object>) -> Result<Instances> {
     let text = option.unwrap_or_else(|| "1".to_owned());
     let Some(wanted) = text.parse().ok().filter(|n| (1..=INSTANCES_MAX).contains(n)) else {
-        return Err(Error::invalid_arg(format!(
-            "the option instances is '{text}', but must be an integer from 1 to {INSTANCES_MAX}"
-        )));
+        return Err(Error::sql(
+            SqlState::InvalidParameterValue,
+            format!(
+                "the option instances is '{text}', but must be an integer from 1 to {INSTANCES_MAX}"
+            ),
+        ));
     };
     Ok(Instances { wanted, ids: old.map_or(wanted, |old| old.instances().ids.max(wanted)) })
 }

@@ -11,7 +11,7 @@ use super::node::Node;
 use super::session::Session;
 use crate::catalog::Object;
 use std::sync::Arc;
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_broker::extension::{Identity, Kind, Operation};
 
 /// Refuses a declaration that redefines a topic, unless the caller may write that topic.
@@ -104,8 +104,11 @@ fn is_owner(caller: &Identity, object: &Object) -> bool {
 
 fn conflict(object: &Object, topic: &str) -> Error {
     let (kind, name) = (object.kind(), &object.name);
-    Error::invalid_arg(format!(
-        "the {kind} {name} belongs to another user, who lacks Read or Write on the topic {topic}: \
+    Error::sql(
+        SqlState::InsufficientPrivilege,
+        format!(
+            "the {kind} {name} belongs to another user, who lacks Read or Write on the topic {topic}: \
          drop the {kind}, or declare the topic under another name"
-    ))
+        ),
+    )
 }

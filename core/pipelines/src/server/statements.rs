@@ -13,7 +13,7 @@ use crate::protocol::{
     Execute, Executed, Files, NodeRequest, QueryState, Version, needs_local_engine, try_again,
 };
 use std::cell::RefCell;
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_broker::extension::Operation;
 use wellhead_session::parse_script;
 use wellhead_session::stored::protocol::Effect;
@@ -145,8 +145,16 @@ impl<'a> Execution<'a> {
             Statement::Drop { kind, name, if_exists, delete_topic } => {
                 self.drop(name, &self.kinds(*kind, name), *if_exists, *delete_topic)
             }
-            Statement::DropWithData { kind, name, if_exists, delete_topic, cascade } => {
-                let object = self.to_drop(name, &self.kinds(*kind, name), *if_exists)?;
+            Statement::DropWithData {
+                is_plain_view,
+                kind,
+                name,
+                if_exists,
+                delete_topic,
+                cascade,
+            } => {
+                let kinds = if *is_plain_view { &["view"][..] } else { &self.kinds(*kind, name) };
+                let object = self.to_drop(name, kinds, *if_exists)?;
                 self.drop_with_data(name, object, *delete_topic, *cascade)
             }
             Statement::DropPipeline { name, if_exists, cascade } => {
@@ -321,7 +329,10 @@ impl<'a> Execution<'a> {
         let object = self.managed(name)?;
         let (message, status) = (format!("{verb} {}", object.name), self.session.status(object));
         if object.job.is_none() {
-            return Err(Error::invalid_arg(format!("{name} has no query: see SHOW QUERIES")));
+            return Err(Error::sql(
+                SqlState::WrongObjectType,
+                format!("{name} has no query: see SHOW QUERIES"),
+            ));
         } else if object.desired == desired && status.state == QueryState::Running {
             return Ok(Executed::message(message));
         }
@@ -342,10 +353,14 @@ impl<'a> Execution<'a> {
         let object = self.managed(name)?;
         let (name, kind) = (&object.name, object.kind());
         if !kinds.contains(&kind) {
-            return Err(Error::invalid_arg(format!(
-                "{name} is a {kind}: {}",
-                removal(&self.session.catalog, object)
-            )));
+            if object.job.is_some() && self.session.sql_catalog().is_materialized_view(name) {
+                let why = format!("{name} is a materialized view: DROP MATERIALIZED VIEW {name}");
+                return Err(Error::sql(SqlState::WrongObjectType, why));
+            }
+            return Err(Error::sql(
+                SqlState::WrongObjectType,
+                format!("{name} is a {kind}: {}", removal(&self.session.catalog, object)),
+            ));
         }
         Ok(Some(object))
     }
@@ -387,7 +402,7 @@ impl<'a> Execution<'a> {
             return if if_not_exists {
                 Ok(Executed::message(message))
             } else {
-                Err(Error::invalid_arg(message))
+                Err(Error::sql(SqlState::DuplicateColumn, message))
             };
         }
 
@@ -414,7 +429,7 @@ impl<'a> Execution<'a> {
         if !owners::is_kind(object, kind) {
             let (name, kind) = (&object.name, object.kind());
             let why = format!("{name} is a {kind}: use ALTER {} {name}", kind.to_uppercase());
-            return Err(Error::invalid_arg(why));
+            return Err(Error::sql(SqlState::WrongObjectType, why));
         }
         let new = owners::transfer(self.session, object, user)?;
         let message = format!("{} belongs to {}", new.name, new.owner.principal());

@@ -63,7 +63,7 @@ fn a_refused_statement_changes_nothing() {
         (TOTALS, "already exists"),
         ("PAUSE total", "did you mean totals?"),
         ("PAUSE orders", "has no query"),
-        ("TERMINATE totals", "DROP TABLE totals"),
+        ("TERMINATE totals", "DROP MATERIALIZED VIEW totals"),
         ("DROP STREAM copies", "TERMINATE large first"),
         ("CREATE QUERY q AS INSERT INTO orders SELECT * FROM copies", "its own output"),
         ("CREATE OR REPLACE STREAM orders (item string KEY, m int)", "cannot remove n"),

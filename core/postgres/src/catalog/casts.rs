@@ -8,7 +8,7 @@ use super::rows::{all_types, type_name};
 use super::syntax::{literal, lookup, parse_name, quote_ident, verbatim};
 use crate::types::{Base, PgType};
 use sqlparser::ast::{DataType, Expr};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub enum Type {
@@ -148,9 +148,10 @@ impl Rewriter<'_> {
                         Object::Type => ("type", "pg_type"),
                         Object::Schema => ("schema", "pg_namespace"),
                     };
-                    return Err(Error::invalid_arg(format!(
-                        "there is no {kind} {name}: {list} lists those that exist"
-                    )));
+                    return Err(Error::sql(
+                        SqlState::UndefinedObject,
+                        format!("there is no {kind} {name}: {list} lists those that exist"),
+                    ));
                 }
             },
             Known::Null => "NULL".to_owned(),
@@ -215,5 +216,8 @@ impl Rewriter<'_> {
 }
 
 pub fn needs_constant(what: &str) -> Error {
-    Error::invalid_arg(format!("{what} is supported only for constants: pass a literal"))
+    Error::sql(
+        SqlState::FeatureNotSupported,
+        format!("{what} is supported only for constants: pass a literal"),
+    )
 }

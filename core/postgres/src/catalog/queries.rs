@@ -13,7 +13,7 @@ use sqlparser::ast::{
     TableFactor, TableWithJoins, Value,
 };
 use std::collections::{BTreeMap, HashSet};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 /// The state of one translation.
 pub struct Rewriter<'a> {
@@ -375,10 +375,13 @@ impl<'a> Rewriter<'a> {
 
         let Some(relation) = Relation::find(schema.as_deref(), &table) else {
             if schema.as_deref().is_some_and(is_catalog_schema) {
-                return Err(Error::invalid_arg(format!(
-                    "there is no table {name}: Wellhead has only a part of PostgreSQL's catalog, \
+                return Err(Error::sql(
+                    SqlState::UndefinedTable,
+                    format!(
+                        "there is no table {name}: Wellhead has only a part of PostgreSQL's catalog, \
                      such as pg_class and information_schema.columns"
-                )));
+                    ),
+                ));
             }
             let name = alias.as_ref().map_or(table, |alias| name_of(&alias.name));
             return Ok(Source { name, ..Source::default() });

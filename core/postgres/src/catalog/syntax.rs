@@ -5,7 +5,7 @@ use sqlparser::dialect::PostgreSqlDialect;
 use sqlparser::parser::{Parser, ParserOptions};
 use sqlparser::tokenizer::{Token, Tokenizer};
 use std::ops::ControlFlow;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 /// The parser's recursion limit does not bound the depth of a chain such as `1 + 1 + ...`.
 const MAX_WORDS_AND_OPERATORS: usize = 3000;
@@ -105,7 +105,10 @@ pub fn words(text: &str) -> impl Iterator<Item = &str> {
 /// An expression that prints as `sql`, and that no later rewrite looks into.
 pub fn verbatim(sql: String) -> Result<Expr> {
     if sql.len() > MAX_EXPANSION_BYTES {
-        return Err(Error::invalid_arg("a catalog expression is too large: nest fewer calls"));
+        return Err(Error::sql(
+            SqlState::StatementTooComplex,
+            "a catalog expression is too large: nest fewer calls",
+        ));
     }
     Ok(Expr::value(Value::Placeholder(sql)))
 }

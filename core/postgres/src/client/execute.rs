@@ -4,7 +4,7 @@ use super::{Client, Options};
 use crate::backend::{Described, Effect};
 use crate::command::Command;
 use crate::copy::{CopyFormat, CopyOut};
-use crate::error::{self, NOT_SUPPORTED, SqlError, SqlResult};
+use crate::error::{self, SqlError, SqlResult};
 use crate::rows::{COPY_HEADER, Field, Layout, RowWriter, Watch, Written};
 use crate::spool::{Spool, SpooledRows};
 use crate::types::{Base, PgType};
@@ -12,6 +12,7 @@ use pgwire::messages::copy::{CopyData, CopyDone, CopyOutResponse};
 use pgwire::messages::data::{FieldDescription, RowDescription};
 use pgwire::messages::extendedquery::PortalSuspended;
 use pgwire::messages::response::CommandComplete;
+use wellhead_base::SqlState;
 use wellhead_session::{Parameters, RowSink};
 
 #[derive(Clone, Copy)]
@@ -145,7 +146,10 @@ impl Client<'_> {
     fn copy(&mut self, copy: &CopyOut, execution: Execution<'_>) -> SqlResult<Completed> {
         let (fields, is_binary) = (execution.fields, copy.format == CopyFormat::Binary);
         if fields.is_empty() {
-            return Err(SqlError::new(NOT_SUPPORTED, "COPY needs a statement that returns rows"));
+            return Err(SqlError::new(
+                SqlState::FeatureNotSupported,
+                "COPY needs a statement that returns rows",
+            ));
         }
         let formats = vec![is_binary.into(); fields.len()];
         self.socket.send(&CopyOutResponse::new(is_binary.into(), fields.len() as i16, formats));
@@ -185,7 +189,10 @@ impl Client<'_> {
             }
             Command::Rollback if self.changes > 0 => {
                 transaction.end(false, settings);
-                return Err(SqlError::new(NOT_SUPPORTED, "ROLLBACK cannot undo a change"));
+                return Err(SqlError::new(
+                    SqlState::FeatureNotSupported,
+                    "ROLLBACK cannot undo a change",
+                ));
             }
             Command::Commit | Command::Rollback => {
                 self.portals.clear();

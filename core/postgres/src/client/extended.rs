@@ -8,10 +8,7 @@ use super::execute::{Completed, Execution};
 use crate::backend::Described;
 use crate::command::{Command, count_placeholders, split};
 use crate::decode;
-use crate::error::{
-    LIMIT_EXCEEDED, NOT_SUPPORTED, PROTOCOL_VIOLATION, SYNTAX_ERROR, SqlError, SqlResult,
-    UNDEFINED_COLUMN, UNDEFINED_TABLE,
-};
+use crate::error::{SqlError, SqlResult};
 use crate::limits::Reservation;
 use crate::rows::Field;
 use crate::types::{Base, PgType};
@@ -22,6 +19,7 @@ use pgwire::messages::extendedquery::{
 };
 use pgwire::messages::response::EmptyQueryResponse;
 use std::rc::Rc;
+use wellhead_base::SqlState;
 use wellhead_session::{Connection, Parameters};
 
 const STATEMENTS_MAX: usize = 4096;
@@ -64,15 +62,19 @@ impl Client<'_> {
         if name.is_empty() {
             self.statements.remove("");
         } else if self.statements.contains_key(&name) {
-            return Err(SqlError::new("42P05", format!("the statement {name} exists already")));
+            return Err(SqlError::new(
+                SqlState::DuplicatePreparedStatement,
+                format!("the statement {name} exists already"),
+            ));
         }
         check_count(self.statements.len(), STATEMENTS_MAX, "prepared statements")?;
-        let command = match split(&query)[..] {
+        let texts = split(&query);
+        let command = match texts[..] {
             [] => None,
             [one] => Some(Command::parse(one)?),
             _ => {
                 return Err(SqlError::new(
-                    SYNTAX_ERROR,
+                    SqlState::SyntaxError,
                     "only one statement can be prepared at once",
                 ));
             }
@@ -88,7 +90,11 @@ impl Client<'_> {
                 parameters = inferred;
                 Ok(fields)
             }
-            Err(e) if parameters.is_empty() || is_independent_of_values(&e) => return Err(e),
+            Err(e) if parameters.is_empty() || is_independent_of_values(&e) => {
+                return Err(command
+                    .iter()
+                    .fold(e, |e, command| command.locate(e, &query, texts[0])));
+            }
             Err(e) => Err(e),
         };
 
@@ -109,13 +115,16 @@ impl Client<'_> {
         if name.is_empty() {
             self.portals.remove("");
         } else if self.portals.contains_key(&name) {
-            return Err(SqlError::new("42P03", format!("the portal {name} exists already")));
+            return Err(SqlError::new(
+                SqlState::DuplicateCursor,
+                format!("the portal {name} exists already"),
+            ));
         }
         check_count(self.portals.len(), PORTALS_MAX, "portals")?;
         if bind.parameters.len() != statement.parameters.len() {
             let (given, needed) = (bind.parameters.len(), statement.parameters.len());
             let why = format!("the statement has {needed} parameter(s), but Bind has {given}");
-            return Err(SqlError::new(PROTOCOL_VIOLATION, why));
+            return Err(SqlError::new(SqlState::ProtocolViolation, why));
         }
 
         let (mut parameters, mut bytes) = (Parameters::new(), name.len());
@@ -124,10 +133,7 @@ impl Client<'_> {
         for (((value, ty), is_binary), number) in values.zip(1..) {
             let value = value.as_deref();
             let parameter = decode::parameter(value, *ty, is_binary, statement.is_lookup);
-            let parameter = parameter.map_err(|mut e| {
-                e.message = format!("the parameter ${number}: {}", e.message);
-                e
-            })?;
+            let parameter = parameter.map_err(|e| e.about(&format!("the parameter ${number}")))?;
             parameters = parameters.with_named(&number.to_string(), parameter);
             bytes += OVERHEAD_BYTES + value.map_or(0, <[u8]>::len);
         }
@@ -226,8 +232,12 @@ impl Client<'_> {
     }
 
     pub(super) fn prepared(&self, name: &str) -> SqlResult<Rc<Prepared>> {
-        let missing =
-            || SqlError::new("26000", format!("there is no prepared statement \"{name}\""));
+        let missing = || {
+            SqlError::new(
+                SqlState::InvalidSqlStatementName,
+                format!("there is no prepared statement \"{name}\""),
+            )
+        };
         self.statements.get(name).cloned().ok_or_else(missing)
     }
 
@@ -249,30 +259,37 @@ fn declared_type(oid: u32) -> SqlResult<Option<PgType>> {
     match PgType::from_oid(oid) {
         None if !UNSPECIFIED.contains(&oid) => {
             let why = format!("a parameter of the type with the oid {oid} is not supported");
-            Err(SqlError::new(NOT_SUPPORTED, why))
+            Err(SqlError::new(SqlState::FeatureNotSupported, why))
         }
         ty => Ok(ty),
     }
 }
 
 fn is_independent_of_values(e: &SqlError) -> bool {
-    e.is_fatal || ["25P02", "42501", UNDEFINED_TABLE, UNDEFINED_COLUMN].contains(&e.state)
+    e.is_fatal
+        || [
+            SqlState::InFailedSqlTransaction,
+            SqlState::InsufficientPrivilege,
+            SqlState::UndefinedTable,
+            SqlState::UndefinedColumn,
+        ]
+        .contains(&e.error.sql_state())
 }
 
 /// Whether each of `count` values is binary. No code means text, and one code applies to all.
 fn formats(codes: &[i16], count: usize) -> SqlResult<impl Iterator<Item = bool>> {
     if codes.len() > 1 && codes.len() != count || codes.iter().any(|code| !(0..=1).contains(code)) {
         let why = format!("Bind has invalid format codes for {count} value(s)");
-        return Err(SqlError::new(PROTOCOL_VIOLATION, why));
+        return Err(SqlError::new(SqlState::ProtocolViolation, why));
     }
     Ok((0..count).map(|at| codes.get(at).or(codes.first()) == Some(&1)))
 }
 
 fn check_count(count: usize, max: usize, what: &str) -> SqlResult<()> {
     let why = || format!("a connection can have at most {max} {what}: close some");
-    if count < max { Ok(()) } else { Err(SqlError::new(LIMIT_EXCEEDED, why())) }
+    if count < max { Ok(()) } else { Err(SqlError::new(SqlState::ProgramLimitExceeded, why())) }
 }
 
 fn no_portal(name: &str) -> SqlError {
-    SqlError::new("34000", format!("there is no portal \"{name}\""))
+    SqlError::new(SqlState::InvalidCursorName, format!("there is no portal \"{name}\""))
 }

@@ -8,7 +8,7 @@ mod extended;
 
 use crate::backend::Backend;
 use crate::command::{Command, split};
-use crate::error::{INVALID_AUTHORIZATION, SqlError, SqlResult};
+use crate::error::{SqlError, SqlResult};
 use crate::server::{CancelKey, Server};
 use crate::settings::Settings;
 use crate::wire::{Frame, Socket, violation};
@@ -22,6 +22,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
+use wellhead_base::SqlState;
 use wellhead_broker::extension::Identity;
 use wellhead_expr::postgres::zone::Zone;
 
@@ -126,7 +127,7 @@ impl Client<'_> {
         if host.is_deleted(identity) || host.password_deletions(identity) > self.password_deletions
         {
             let why = format!("{} was deleted", self.identity.principal());
-            return Err(SqlError::fatal(INVALID_AUTHORIZATION, why));
+            return Err(SqlError::fatal(SqlState::InvalidAuthorizationSpecification, why));
         }
         // A request to cancel concerns only the statement that runs when it arrives.
         self.key.is_canceled.store(false, Relaxed);
@@ -163,14 +164,15 @@ impl Client<'_> {
         if commands.is_empty() {
             self.socket.send(&EmptyQueryResponse::new());
         } else if commands.len() > 1 {
-            commands
-                .iter()
-                .filter_map(Command::sql)
-                .try_for_each(|s| self.backend.check_syntax(s))?;
+            for (command, text) in commands.iter().zip(&texts) {
+                let checked = command.sql().map_or(Ok(()), |sql| self.backend.check_syntax(sql));
+                checked.map_err(|e| command.locate(e, script, text))?;
+            }
         }
 
         for (at, command) in commands.iter().enumerate() {
-            let fields = self.describe_command(command, &[])?.fields;
+            let described = self.describe_command(command, &[]);
+            let fields = described.map_err(|e| command.locate(e, script, texts[at]))?.fields;
             if !fields.is_empty() && !matches!(command, Command::Copy(_)) {
                 self.send_fields(&fields);
             }

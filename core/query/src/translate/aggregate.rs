@@ -15,22 +15,10 @@ use wellhead_sql::SqlType;
 use wellhead_sql::aggregate::{COVARIANCE, family, skips_nulls};
 use wellhead_sql::plan::{AggregateCall, ColumnId, arguments, conjunction};
 
-/// DataFusion's aggregates that can follow a moving frame.
-const RETRACTABLE: [&str; 13] = [
-    "count",
-    "sum",
-    "mean",
-    "min",
-    "max",
-    "first",
-    "last",
-    "collect",
-    "median",
-    "stddev",
-    "stddev_pop",
-    "variance",
-    "var_pop",
-];
+/// DataFusion's aggregates that can follow a moving frame. Its sums of floats cannot, because
+/// subtracting a row does not undo its rounding.
+const RETRACTABLE: [&str; 9] =
+    ["count", "sum", "mean", "min", "max", "first", "last", "collect", "median"];
 
 /// The aggregate or window calls of one select list.
 #[derive(Default)]
@@ -235,7 +223,12 @@ impl Translator<'_> {
         let types = args.iter().map(|e| self.type_of(e)).collect::<Result<_>>()?;
         args.extend(row_filter(call).map(|e| e.cast(Type::Bool)));
         let args = self.scalars(&args)?;
-        let function = self.register(fold::of_frame(call, types, result)?, &args, true);
+        let definition = if sums_floats(call, result) && !call.distinct {
+            fold::float_sum_of_frame(call.function == "mean")
+        } else {
+            fold::of_frame(call, types, result)?
+        };
+        let function = self.register(definition, &args, true);
         Ok(self.add_call(calls, &function))
     }
 }
@@ -269,9 +262,15 @@ fn is_native(call: &AggregateCall, result: &Type) -> bool {
     }
 }
 
+fn sums_floats(call: &AggregateCall, result: &Type) -> bool {
+    matches!(call.function.as_str(), "sum" | "mean") && *result == Type::Float
+}
+
 fn is_native_over(call: &AggregateCall, result: &Type, over: &Over) -> bool {
     let name = call.function.as_str();
-    let can_retract = RETRACTABLE.contains(&name) && (!call.distinct || name == "count");
+    let can_retract = RETRACTABLE.contains(&name)
+        && (!call.distinct || name == "count")
+        && !sums_floats(call, result);
     is_native(call, result)
         && call.order_by.is_empty()
         && (can_retract || !over.retracts)

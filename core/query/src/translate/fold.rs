@@ -15,10 +15,11 @@ use arrow_select::nullif::nullif;
 use arrow_select::take::take;
 use std::ops::Range;
 use std::sync::Arc;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::chunk::kernel;
 use wellhead_expr::expr::{Expr, Scalar, col};
 use wellhead_expr::failures::{self, FailureKind};
+use wellhead_sql::SqlType;
 use wellhead_sql::plan::{AggregateCall, SortKey};
 use wellhead_streams::agg::{self, Agg, Argument, Modifiers, RANK_TOLERANCE, interpolate};
 use wellhead_streams::{Chunk, Field, Schema, Type};
@@ -63,6 +64,27 @@ pub fn of_frame(call: &AggregateCall, types: Vec<Type>, result: &Type) -> Result
     Ok(Definition { identity: None, ..Definition::new(&call.function, result.arrow(), compute) })
 }
 
+/// Like [`of_frame`] for a sum or mean of floats, which is common enough to need its own loop.
+pub fn float_sum_of_frame(is_mean: bool) -> Definition {
+    let compute: Kernel = Box::new(move |args| {
+        let values = to_physical(&args[0], &SqlType::Float)?;
+        let filter = args.get(1).map(|column| column.as_boolean());
+        let (mut sum, mut count) = (0.0, 0_u32);
+        for (row, value) in values.as_primitive::<Float64Type>().iter().enumerate() {
+            if let Some(value) = value
+                && filter.is_none_or(|f| f.is_valid(row) && f.value(row))
+            {
+                sum += value;
+                count += 1;
+            }
+        }
+
+        let divisor = if is_mean { f64::from(count) } else { 1.0 };
+        Ok(Arc::new(Float64Array::from(vec![(count > 0).then_some(sum / divisor)])))
+    });
+    Definition::new(if is_mean { "mean" } else { "sum" }, DataType::Float64, compute)
+}
+
 struct Fold {
     agg: Agg,
     schema: Arc<Schema>,
@@ -85,7 +107,7 @@ impl Fold {
         };
         if agg::is_percentile(&call.function) && !param.is_some_and(|q| (0.0..=1.0).contains(&q)) {
             let why = "the fraction of a percentile must be a constant from 0 to 1";
-            return Err(Error::invalid_arg(why));
+            return Err(Error::sql(SqlState::FeatureNotSupported, why));
         }
         let reduce = call.args.get(1).cloned().filter(|_| call.function == "string_agg");
         let arg = Some(clauses.wrap(col("0")));

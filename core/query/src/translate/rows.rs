@@ -4,7 +4,7 @@ use super::Translator;
 use super::value::{Value, balanced};
 use arrow_schema::DataType;
 use std::collections::BTreeMap;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 /// A FROM clause and its WHERE. Column names are unique in the statement, so none is qualified.
 #[derive(Clone, Default)]
@@ -125,7 +125,10 @@ impl Translator<'_> {
                     ..list.with_sql(format!("unnest({})", list.sql))
                 })
             }
-            other => Err(Error::invalid_arg(format!("UNNEST takes a list, not {other}"))),
+            other => Err(Error::sql(
+                SqlState::DatatypeMismatch,
+                format!("UNNEST takes a list, not {other}"),
+            )),
         };
         let lists = self.materialize(rows, lists);
         Ok(self.extend(rows, &lists.iter().map(element).collect::<Result<Vec<_>>>()?))

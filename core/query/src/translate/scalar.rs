@@ -4,13 +4,13 @@ use super::Translator;
 use super::compile::Compiled;
 use super::value::{Definition, Value};
 use arrow_schema::DataType;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Type;
 use wellhead_expr::expr::{Expr, Scalar, call, col, lambda, lit};
 use wellhead_expr::failures::FailureScope;
 use wellhead_expr::headers;
 use wellhead_sql::SqlType;
-use wellhead_sql::plan::{ColumnId, SortKey, arguments, is_volatile, rewrite};
+use wellhead_sql::plan::{ColumnId, SortKey, arguments, is_volatile, is_volatile_call, rewrite};
 
 /// Below this many of DataFusion's operators, the rest of an expression is a function.
 pub const NATIVE_DEPTH_MAX: usize = 12;
@@ -75,7 +75,10 @@ impl Translator<'_> {
                 headers::COLUMN => "select it with an alias where the topic is read, or qualify it",
                 _ => "select it with an alias where the topic is read",
             };
-            Error::invalid_arg(format!("there is no column \"{name}\" in these rows: {advice}"))
+            Error::sql(
+                SqlState::UndefinedColumn,
+                format!("there is no column \"{name}\" in these rows: {advice}"),
+            )
         })
     }
 
@@ -86,7 +89,8 @@ impl Translator<'_> {
         }
         match e {
             Expr::Col(name) => self.column(name).map(Some),
-            _ if depth >= NATIVE_DEPTH_MAX || e.columns().is_empty() => Ok(None),
+            // One function gets each volatile call once, so that its copies have one value.
+            _ if depth >= NATIVE_DEPTH_MAX || e.columns().is_empty() || is_volatile(e) => Ok(None),
             Expr::Call { name, args } if name == "json_get" => self.member(args, depth + 1),
             Expr::Call { name, args } => match self.precise_value(e, depth + 1)? {
                 None => self.predicate(name, args, depth + 1),
@@ -148,9 +152,7 @@ impl Translator<'_> {
             let argument = self.argument(part, has_microseconds, depth);
             let (value, ty) = argument.map_err(|e| error = Some(e)).ok()??;
             let is_same = |at: &usize| args[*at].sql == value.sql && parameters[*at].1 == ty;
-            // Two calls of a volatile function are different arguments.
-            let known = (0..args.len()).find(is_same).filter(|_| matches!(part, Expr::Col(_)));
-            let at = known.unwrap_or_else(|| {
+            let at = (0..args.len()).find(is_same).unwrap_or_else(|| {
                 parameters.push((format!("arg{}", args.len() + 1), ty));
                 args.push(value);
                 args.len() - 1
@@ -158,7 +160,7 @@ impl Translator<'_> {
             Some(col(&parameters[at].0))
         });
         error.map_or(Ok(()), Err)?;
-        if is_volatile(&e) {
+        if is_volatile_call(&e) {
             // DataFusion neither folds nor shares a call that has a volatile argument.
             parameters.push(("unused".to_owned(), SqlType::Float));
             args.push(Value::new("random()", DataType::Float64));
@@ -191,6 +193,9 @@ impl Translator<'_> {
         }
         if let Some(args) = self.series_arguments(part) {
             return Ok(Some((self.series_list(args)?, SqlType::List(Box::new(SqlType::Int)))));
+        }
+        if is_volatile_call(part) {
+            return Ok(Some((self.evaluated(part, depth)?, self.type_of(part)?.into())));
         }
         // A function would discard the microseconds of a timestamp again.
         let is_precise = has_microseconds

@@ -7,7 +7,7 @@ use super::value::{Value, identifier};
 use crate::input::{Input, InputSource, Table};
 use arrow_schema::{DataType, TimeUnit};
 use std::collections::BTreeMap;
-use wellhead_base::{Error, Result, paths};
+use wellhead_base::{Error, Result, SqlState, paths};
 use wellhead_expr::expr::{Expr, PSEUDO, Scalar, call, lit};
 use wellhead_expr::headers;
 use wellhead_sql::SqlType;
@@ -78,7 +78,8 @@ impl Translator<'_> {
     }
 
     fn stored(&mut self, table: &Table, name: &str, ty: &SqlType) -> Result<Value> {
-        let missing = || Error::invalid_arg(format!("there is no column \"{name}\""));
+        let missing =
+            || Error::sql(SqlState::UndefinedColumn, format!("there is no column \"{name}\""));
         let (_, field) = table.schema.column_with_name(name).ok_or_else(missing)?;
         let value = Value::new(identifier(name), field.data_type().clone());
         if let (InputSource::Topic(scan), SqlType::Date) = (&table.source, ty)

@@ -6,7 +6,10 @@ use super::value::{Value, list};
 use super::{Translator, pushdown};
 use wellhead_base::Result;
 use wellhead_expr::expr::Expr;
-use wellhead_sql::plan::{Body, ColumnId, Distinct, Located, Query, Select, UnnestCall};
+use wellhead_sql::plan::{
+    Body, ColumnId, Distinct, Located, Query, Select, UnnestCall, conjunction, conjuncts,
+    is_volatile,
+};
 
 impl Translator<'_> {
     /// The reader discards the rows that fail one of the `pushed` conditions.
@@ -82,8 +85,18 @@ impl Translator<'_> {
     }
 
     fn restrict(&mut self, rows: &mut Rows, condition: Option<&Located>) -> Result<()> {
-        if let Some(Located { expr, position }) = condition {
-            rows.filter.extend(self.filter(expr).map_err(|e| position.annotate(&e))?);
+        let Some(Located { expr, position }) = condition else { return Ok(()) };
+        let (volatile, stable): (Vec<_>, Vec<_>) =
+            conjuncts(expr).into_iter().cloned().partition(is_volatile);
+        if let Some(stable) = conjunction(stable) {
+            rows.filter.extend(self.filter(&stable).map_err(|e| position.annotate(&e))?);
+        }
+
+        // DataFusion would push a volatile filter below a join or an UNNEST, but not such a column.
+        if let Some(volatile) = conjunction(volatile) {
+            let holds = self.condition(&volatile, 0).map_err(|e| position.annotate(&e))?;
+            let column = self.add_column(rows, Value::bool(holds));
+            rows.filter.push(column.sql);
         }
         Ok(())
     }

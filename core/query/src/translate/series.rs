@@ -7,7 +7,7 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use arrow_array::{Array, ArrayRef};
 use arrow_schema::DataType;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Type;
 use wellhead_expr::expr::Expr;
 use wellhead_sql::SqlType;
@@ -28,9 +28,18 @@ impl Translator<'_> {
     pub fn series_list(&mut self, args: &[Expr]) -> Result<Value> {
         let memory = self.catalog.request.memory;
         let check: Kernel = Box::new(move |args| {
+            let steps = args.get(2).map(|steps| steps.as_primitive::<Int64Type>());
+            if steps.is_some_and(|steps| steps.iter().any(|step| step == Some(0))) {
+                let why = "the step of a series cannot be 0";
+                return Err(Error::sql(SqlState::InvalidParameterValue, why));
+            }
+
             let elements: i128 = (0..args[0].len()).map(|row| length(args, row)).sum();
             if elements * 8 > memory.bytes() as i128 / 4 {
-                return Err(Error::invalid_arg(memory.exceeded("the list of a series")));
+                return Err(Error::sql(
+                    SqlState::OutOfMemory,
+                    memory.exceeded("the list of a series"),
+                ));
             }
             Ok(args[0].clone())
         });

@@ -1,7 +1,7 @@
 //! The rows of a changing statement, as typed columns.
 
 use crate::sink::Output;
-use wellhead_base::{Error, Result};
+use wellhead_base::Result;
 use wellhead_expr::failures::FailureScope;
 use wellhead_sql::Postgres;
 use wellhead_sql::parse::quoted;
@@ -98,7 +98,7 @@ impl Columns {
         let (bound, failures) = (Bound::new(e, &schema)?, FailureScope::enter());
         let values = bound.eval(&Chunk::new(schema, self.arrays.clone(), vec![0; self.len]))?;
         match failures.take().iter().next() {
-            Some(failure) => Err(Error::invalid_arg(failure.as_error())),
+            Some(failure) => Err(failure.to_error()),
             None => Ok(values),
         }
     }

@@ -22,7 +22,7 @@ use std::collections::{HashMap, HashSet};
 use store::{Current, Written};
 use table::Table;
 use wellhead_base::env::{Clock, SystemClock};
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_expr::notice::Notice;
 use wellhead_sql::parse::quoted;
 use wellhead_sql::plan::{arguments, conjuncts};
@@ -127,7 +127,7 @@ impl Execution<'_> {
                 Some(_) if !is_repeated => taken.push(row),
                 Some(_) => {
                     let why = "DO UPDATE cannot change a row twice: remove the duplicate keys";
-                    return Err(Error::invalid_arg(why));
+                    return Err(Error::sql(SqlState::CardinalityViolation, why));
                 }
             }
         }
@@ -277,7 +277,11 @@ impl Execution<'_> {
         if names.cluster_catalog()?.name_of(name).is_some() || names.topics.find(name)?.is_some() {
             let message = format!("{name} already exists");
             let unchanged = Output { message: message.clone(), ..Output::default() };
-            return if if_not_exists { Ok(unchanged) } else { Err(Error::invalid_arg(message)) };
+            return if if_not_exists {
+                Ok(unchanged)
+            } else {
+                Err(Error::sql(SqlState::DuplicateTable, message))
+            };
         }
 
         let found = self.query(query)?;

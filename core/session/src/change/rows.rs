@@ -1,12 +1,12 @@
 //! Computes the rows that a statement writes: values, defaults, assignments and RETURNING.
 
 use super::columns::Columns;
-use super::table::{Table, violation};
+use super::table::Table;
 use crate::sink::Output;
 use sqlparser::ast::{self, SelectItem};
 use std::sync::Arc;
 use wellhead_base::env::{Clock, SystemClock};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_sql::plan::{arguments, rewrite};
 use wellhead_sql::syntax::{Annotations, Change, OnConflict, Value};
 use wellhead_sql::typing::{self, Typed};
@@ -93,13 +93,14 @@ impl<'a> Evaluator<'a> {
             None => (0..self.table.columns.len().min(count)).collect(),
         };
         if let Some(at) = (0..all.len()).find(|at| all[..*at].contains(&all[*at])) {
-            return Err(self.in_column(all[at], &Error::invalid_arg("it is named twice")));
+            return Err(self
+                .in_column(all[at], &Error::sql(SqlState::DuplicateColumn, "it is named twice")));
         }
         if all.len() != count {
-            return Err(Error::invalid_arg(format!(
-                "INSERT has {} column(s), and {count} value(s)",
-                all.len()
-            )));
+            return Err(Error::sql(
+                SqlState::SyntaxError,
+                format!("INSERT has {} column(s), and {count} value(s)", all.len()),
+            ));
         }
         Ok(all)
     }
@@ -130,7 +131,10 @@ impl<'a> Evaluator<'a> {
 
     pub fn of_values(&self, names: Option<&[String]>, rows: &[Vec<Value>]) -> Result<Columns> {
         if rows.iter().any(|row| row.len() != rows[0].len()) {
-            return Err(Error::invalid_arg("the rows of VALUES must have the same length"));
+            return Err(Error::sql(
+                SqlState::SyntaxError,
+                "the rows of VALUES must have the same length",
+            ));
         }
         let targets = self.targets(names, rows[0].len())?;
         self.complete(rows.len(), &|column| {
@@ -263,10 +267,11 @@ impl<'a> Evaluator<'a> {
             let is_required =
                 table.key().contains(&column) || table.rules(column).is_some_and(|r| r.is_required);
             if is_required && values.logical_null_count() > 0 {
-                return Err(violation(&format!(
-                    "the column {} of {name} cannot be null",
-                    table.columns[column].0
-                )));
+                let column = &table.columns[column].0;
+                let why = format!("the column {column} of {name} cannot be null");
+                let mut e = table.violation(SqlState::NotNullViolation, why);
+                e.sql_details_mut().column = Some(column.clone());
+                return Err(e);
             }
         }
 
@@ -275,7 +280,8 @@ impl<'a> Evaluator<'a> {
             let scope = RowScope::default().with(name, &table.columns);
             let holds = typing::condition(self.bind(&scope, condition, &declared.text)?)?.expr;
             if rows.filter(&holds.not())?.len() > 0 {
-                return Err(violation(&format!("a row of {name} would break {text}")));
+                let why = format!("a row of {name} would break {text}");
+                return Err(table.violation(SqlState::CheckViolation, why));
             }
         }
         Ok(())
@@ -295,9 +301,10 @@ impl<'a> Evaluator<'a> {
                         continue;
                     }
                     _ => {
-                        return Err(Error::invalid_arg(format!(
-                            "RETURNING {item} is not supported: list the columns"
-                        )));
+                        return Err(Error::sql(
+                            SqlState::FeatureNotSupported,
+                            format!("RETURNING {item} is not supported: list the columns"),
+                        ));
                     }
                 };
             values.push((name, self.bind(&scope, e, &self.change.text)?));

@@ -5,7 +5,7 @@ use super::store::Current;
 use crate::namespace::Namespace;
 use sqlparser::ast;
 use std::collections::HashMap;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_client::TopicPartition;
 use wellhead_client::admin::OffsetSpec;
 use wellhead_sql::parse::parse_constraints;
@@ -34,7 +34,7 @@ impl Table {
         let (Some(sink), false) = (&entry.sink, catalog.is_query_result(name)) else {
             let why =
                 format!("{} is computed by a query: change the tables that it reads", entry.name);
-            return Err(Error::invalid_arg(why));
+            return Err(Error::sql(SqlState::WrongObjectType, why));
         };
 
         let mut columns = catalog.columns(name)?;
@@ -65,8 +65,12 @@ impl Table {
     }
 
     pub fn index(&self, column: &str) -> Result<usize> {
-        names::find(column, self.columns.iter().map(|(name, _)| name.as_str()))
-            .ok_or_else(|| Error::invalid_arg(format!("{} has no column \"{column}\"", self.name)))
+        names::find(column, self.columns.iter().map(|(name, _)| name.as_str())).ok_or_else(|| {
+            Error::sql(
+                SqlState::UndefinedColumn,
+                format!("{} has no column \"{column}\"", self.name),
+            )
+        })
     }
 
     pub fn rules(&self, column: usize) -> Option<&ColumnRules> {
@@ -79,7 +83,7 @@ impl Table {
                 "{} has no primary key, so it only appends: declare it with one",
                 self.name
             );
-            return Err(Error::invalid_arg(why));
+            return Err(Error::sql(SqlState::FeatureNotSupported, why));
         }
         let mut assigned = Vec::new();
         for (column, _) in assignments {
@@ -87,9 +91,12 @@ impl Table {
             if self.key().contains(&index) {
                 let why =
                     format!("{column} is part of the key: DELETE the row, and INSERT another");
-                return Err(Error::invalid_arg(why));
+                return Err(Error::sql(SqlState::FeatureNotSupported, why));
             } else if assigned.contains(&index) {
-                return Err(Error::invalid_arg(format!("the column {column} is assigned twice")));
+                return Err(Error::sql(
+                    SqlState::SyntaxError,
+                    format!("the column {column} is assigned twice"),
+                ));
             }
             assigned.push(index);
         }
@@ -100,12 +107,13 @@ impl Table {
         let Some(OnConflict { columns, assignments, .. }) = clause else { return Ok(()) };
         if !self.is_guarded() {
             let why = "ON CONFLICT needs a table that a connection has created with a PRIMARY KEY";
-            return Err(Error::invalid_arg(why));
+            return Err(Error::sql(SqlState::InvalidColumnReference, why));
         }
         let given = columns.iter().map(|name| self.index(name)).collect::<Result<Vec<_>>>()?;
         let is_key = given.len() == self.key_len && self.key().iter().all(|at| given.contains(at));
         if !given.is_empty() && !is_key {
-            return Err(Error::invalid_arg(
+            return Err(Error::sql(
+                SqlState::InvalidColumnReference,
                 "the columns after ON CONFLICT must be the primary key",
             ));
         }
@@ -127,7 +135,17 @@ impl Table {
         let values: Vec<_> =
             self.key().iter().map(|column| rows.text(*column, row as usize)).collect();
         let (name, key) = (&self.name, values.join(", "));
-        violation(&format!("{name} would have two rows with the key ({key}): add ON CONFLICT"))
+        let why = format!("{name} would have two rows with the key ({key}): add ON CONFLICT");
+        let mut e = self.violation(SqlState::UniqueViolation, why);
+        e.sql_details_mut().constraint = Some(format!("{name}_pkey"));
+        e
+    }
+
+    /// The error of a row that breaks a constraint.
+    pub fn violation(&self, state: SqlState, why: String) -> Error {
+        let mut e = Error::new(wellhead_base::Code::INVALID_RECORD, why).with_state(state);
+        e.sql_details_mut().table = Some(self.name.clone());
+        e
     }
 
     /// With `deletes`, each record is a tombstone.
@@ -183,9 +201,4 @@ pub fn check_load_target(names: &Namespace, name: &str) -> Result<()> {
         )));
     }
     Ok(())
-}
-
-/// The error of a row that breaks a constraint.
-pub fn violation(why: &str) -> Error {
-    Error::new(wellhead_base::Code::INVALID_RECORD, why)
 }

@@ -8,6 +8,7 @@ pub use value::Parameter;
 
 use placeholders::{Context, Placeholder};
 use serde_json::Value;
+use sqlparser::tokenizer::Location;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use wellhead_base::{Error, Result};
@@ -46,7 +47,7 @@ impl Parameters {
     pub fn from_json(json: &Value) -> Result<Parameters> {
         let read = |name: String, value| match Parameter::from_json(value) {
             Ok(value) => Ok((name, value)),
-            Err(e) => Err(Error::invalid_arg(format!("the parameter ${name}: {}", e.message()))),
+            Err(e) => Err(e.reworded(format!("the parameter ${name}: {e}"))),
         };
         let values: Result<_> = match json {
             Value::Null => Ok(BTreeMap::new()),
@@ -114,7 +115,7 @@ impl<'a> Template<'a> {
 
     pub fn apply<T>(&self, values: &Parameters, run: impl FnOnce(&str) -> Result<T>) -> Result<T> {
         let bound = self.bind(values)?;
-        run(&bound.text).map_err(|e| bound.relocate(e))
+        run(&bound.text).map_err(|e| bound.relocate(&e))
     }
 
     fn bind(&self, values: &Parameters) -> Result<BoundScript> {
@@ -152,28 +153,18 @@ pub struct BoundScript {
 
 impl BoundScript {
     /// Translates an error's position to the script as it was written.
-    pub fn relocate(&self, error: Error) -> Error {
-        self.relocate_message(error.message()).map(|m| error.reworded(m)).unwrap_or(error)
+    pub fn relocate(&self, error: &Error) -> Error {
+        match error.position().and_then(|at| self.written_position(at.into())) {
+            Some(Position { line, column }) => error.moved_to(line, column),
+            None => error.clone(),
+        }
     }
 
-    /// None if the message needs no change.
-    pub fn relocate_message(&self, message: &str) -> Option<String> {
-        let (before, rest) = message.split_once("(line ")?;
-        let (line, rest) = rest.split_once(", column ")?;
-        let (column, after) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit())?);
-        let at = offset(&self.text, (line.parse().ok()?, column.parse().ok()?).into());
+    /// None before the first placeholder.
+    fn written_position(&self, at: Location) -> Option<Position> {
+        let at = offset(&self.text, at);
         let (written, literal) = self.replacements.iter().rfind(|(_, new)| new.start <= at)?;
         let at = at.checked_sub(literal.end).map_or(written.start, |past| written.end + past);
-        let Position { line, column } = self.original.get(..at)?.chars().fold(START, advance);
-        Some(format!("{before}(line {line}, column {column}{after}"))
-    }
-}
-
-const START: Position = Position { line: 1, column: 1 };
-
-fn advance(at: Position, past: char) -> Position {
-    match past {
-        '\n' => Position { line: at.line + 1, column: 1 },
-        _ => Position { column: at.column + 1, ..at },
+        Some(Position::START.after(self.original.get(..at)?))
     }
 }

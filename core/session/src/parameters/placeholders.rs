@@ -1,11 +1,10 @@
 //! Finds the placeholders of a script, and what a literal would mean in their place.
 
-use super::{START, advance};
 use crate::tokens::{is_any, tokenize};
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
 use std::ops::Range;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_streams::sql::Position;
 
 pub struct Placeholder {
@@ -48,7 +47,7 @@ pub fn find(script: &str) -> Result<Vec<Placeholder>> {
     let (tokens, mut found, mut unnumbered) = (tokenize(script), Vec::new(), 0);
     let token = |i: usize| tokens.get(i).map_or(&Token::EOF, |t| &t.token);
     let (mut list, mut outer, mut starts_item) = (List::Expressions, Vec::new(), false);
-    let (mut position, mut rest) = (START, script.chars());
+    let (mut position, mut rest) = (Position::START, script.chars());
 
     for (i, current) in tokens.iter().enumerate() {
         let previous = token(i.wrapping_sub(1));
@@ -59,12 +58,12 @@ pub fn find(script: &str) -> Result<Vec<Placeholder>> {
             while (position.line, position.column) < (at.line, at.column)
                 && let Some(passed) = rest.next()
             {
-                position = advance(position, passed);
+                position = position.after(passed.encode_utf8(&mut [0; 4]));
             }
             unnumbered += usize::from(text == "?");
             if unnumbered != 0 && unnumbered != found.len() + 1 {
                 let why = "a script cannot mix the placeholders ? and $: use one style";
-                return Err(position.annotate(&Error::invalid_arg(why)));
+                return Err(position.annotate(&Error::sql(SqlState::SyntaxError, why)));
             }
 
             let start = script.len() - rest.as_str().len();

@@ -2,7 +2,7 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::Value;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_streams::{Decimal, Scalar};
 
 /// The value of a placeholder. It converts from what [`Scalar`] converts from.
@@ -58,13 +58,21 @@ impl Parameter {
             "json" if serde_json::from_str::<Value>(text).is_ok() => return typed("JSON"),
             "json" => None,
             _ => {
-                return Err(Error::invalid_arg(format!(
-                    "there is no type {type_name}: use string, int, float, bool, decimal, bytes, \
+                return Err(Error::sql(
+                    SqlState::UndefinedObject,
+                    format!(
+                        "there is no type {type_name}: use string, int, float, bool, decimal, bytes, \
                      timestamp, date, time, interval or json"
-                )));
+                    ),
+                ));
             }
         };
-        let invalid = || Error::invalid_arg(format!("{text:?} is not a valid {type_name}"));
+        let invalid = || {
+            Error::sql(
+                SqlState::InvalidTextRepresentation,
+                format!("{text:?} is not a valid {type_name}"),
+            )
+        };
         scalar.map(Parameter::from).ok_or_else(invalid)
     }
 

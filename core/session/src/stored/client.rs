@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 use wellhead_base::lock::Mutex;
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_client::Admin;
 use wellhead_client::event_store::Version;
 use wellhead_expr::notice::Notice;
@@ -91,7 +91,7 @@ impl Client {
     pub fn execute(&self, statement: &str, timeout: Duration) -> Result<StatementResult> {
         match &parse_script(statement)?[..] {
             one @ [_] => self.execute_parsed(one, 0, timeout),
-            _ => Err(Error::invalid_arg("expected one statement")),
+            _ => Err(Error::sql(SqlState::SyntaxError, "expected one statement")),
         }
     }
 

@@ -1,7 +1,7 @@
 //! The text in which the cluster stores definitions and plans.
 
 use super::protocol::to_json;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_streams::plan::JsonText;
 use wellhead_streams::sql;
 
@@ -28,9 +28,10 @@ pub fn from_stored<T: JsonText>(stored: &str, registry: Option<&str>) -> Result<
     let url = registry.unwrap_or(REGISTRY_PLACEHOLDER);
     let json = stored.replace(&registry_field(REGISTRY_PLACEHOLDER), &registry_field(url));
     T::from_json_text(&json).map_err(|e| {
-        Error::invalid_arg(format!(
-            "the definition is nested too deeply, or a newer release stored it: {e}"
-        ))
+        Error::sql(
+            SqlState::StatementTooComplex,
+            format!("the definition is nested too deeply, or a newer release stored it: {e}"),
+        )
     })
 }
 

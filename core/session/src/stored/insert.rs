@@ -5,7 +5,7 @@ use super::{Client, response};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use std::time::Duration;
 use wellhead_base::props::purpose::Purpose;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_streams::Format;
 use wellhead_streams::plan::{Sink, Source, SourceKind};
 use wellhead_streams::sql::{Catalog, EncodedRecord};
@@ -114,10 +114,13 @@ fn batches(records: Vec<InsertedRecord>) -> Result<Vec<Vec<InsertedRecord>>> {
         let bytes = parts.map(String::len).sum::<usize>() + RECORD_OVERHEAD_BYTES;
         // The node decides about a statement of one row.
         if bytes > BATCH_BYTES_MAX && count > 1 {
-            return Err(Error::invalid_arg(format!(
-                "row {number} is too large to be inserted with others: insert it alone, or use a \
+            return Err(Error::sql(
+                SqlState::StatementTooComplex,
+                format!(
+                    "row {number} is too large to be inserted with others: insert it alone, or use a \
                  producer"
-            )));
+                ),
+            ));
         }
         match batches.last_mut().filter(|_| bytes <= room) {
             Some(batch) => batch.push(record),

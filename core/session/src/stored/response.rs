@@ -29,8 +29,7 @@ enum ErrorBody {
         code: i16,
         message: String,
         state: String,
-        has_position: bool,
-        names_plan_node: bool,
+        position: Option<(u64, u64)>,
         /// See `Cause::TableLoading`.
         offsets_left: Option<u64>,
     },
@@ -44,15 +43,23 @@ pub fn encode_request(request: &ClientRequest) -> Vec<u8> {
 pub fn serve(request: &[u8], handle: &dyn Fn(ClientRequest) -> Result<Vec<u8>>) -> Result<Vec<u8>> {
     match decode_json(request) {
         Ok(Request::V2(request)) => Ok(handle(request).unwrap_or_else(|e| encode_error(&e))),
-        Err(_) if decode_json::<EarlierRequest>(request).is_ok() => {
-            let why = "SQL on this cluster needs a client of Wellhead 0.6 or later: upgrade it";
-            Err(Error::new(Code::STATE, why))
-        }
+        Err(_) if decode_json::<EarlierRequest>(request).is_ok() => Err(other_release(
+            "the node runs Wellhead 0.6 or later, and this client an earlier release",
+        )),
         Err(e) => Err(e),
     }
 }
 
+fn other_release(what: &str) -> Error {
+    let why = format!(
+        "SQL is unavailable, because {what}. Upgrade all nodes and clients, and then run `wellhead \
+         cluster finalize`"
+    );
+    Error::new(Code::STATE, why).with_state(SqlState::CannotConnectNow)
+}
+
 fn encode_error(e: &Error) -> Vec<u8> {
+    let e = e.without_plan_node();
     let offsets_left = match e.typed_cause() {
         Some(Cause::TableLoading { offsets_left }) => Some(offsets_left),
         _ => None,
@@ -61,8 +68,7 @@ fn encode_error(e: &Error) -> Vec<u8> {
         code: e.code.get(),
         message: e.message().to_owned(),
         state: e.sql_state().code().to_owned(),
-        has_position: e.has_position(),
-        names_plan_node: e.names_plan_node(),
+        position: e.position(),
         offsets_left,
     };
     to_json(&body).into_bytes()
@@ -70,22 +76,27 @@ fn encode_error(e: &Error) -> Vec<u8> {
 
 /// The body of a response, or its error in either form.
 pub fn decode(response: Result<Vec<u8>>) -> Result<Vec<u8>> {
-    let body = response?;
+    // A node of release 0.5 finds today's requests malformed.
+    let body = response.map_err(|e| match e.code {
+        Code::INVALID_REQUEST => other_release("the node runs another release than this client"),
+        _ => e,
+    })?;
+
     // Any other body fails to parse at its first key.
-    let Ok(ErrorBody::Error { code, message, state, has_position, names_plan_node, offsets_left }) =
+    let Ok(ErrorBody::Error { code, message, state, position, offsets_left }) =
         serde_json::from_slice(&body)
     else {
         return Ok(body);
     };
 
-    let mut e = Error::new(Code(code), message).naming_plan_node(names_plan_node);
-    if let Some(state) = SqlState::from_code(&state) {
-        e = e.with_state(state);
-    }
+    let mut e = Error::new(Code(code), message);
+    let details = e.sql_details_mut();
+    details.state = SqlState::from_code(&state);
+    details.position = position;
     if let Some(offsets_left) = offsets_left {
         e = e.with_cause(Cause::TableLoading { offsets_left });
     }
-    Err(if has_position { e.into_positioned() } else { e })
+    Err(e)
 }
 
 #[cfg(test)]
@@ -106,9 +117,10 @@ mod tests {
         let loading = round_trip(&request, &try_again("wait").with_cause(cause));
         assert_eq!((loading.typed_cause(), loading), (Some(cause), try_again("wait")));
 
-        let quoting = Error::invalid_arg("no table \"a (line 7)\"");
-        assert!(!round_trip(&request, &quoting).has_position());
-        assert!(round_trip(&request, &quoting.into_positioned()).has_position());
+        let quoting = Error::sql(SqlState::UndefinedTable, "no table \"a (line 7, column 1)\"");
+        assert_eq!(round_trip(&request, &quoting).position(), None);
+        let positioned = round_trip(&request, &quoting.at_position(2, 3, ""));
+        assert_eq!((positioned.sql_state().code(), positioned.position()), ("42P01", Some((2, 3))));
     }
 
     #[test]
@@ -117,6 +129,12 @@ mod tests {
         let refused = serve(request, &|_| unreachable!("it is refused")).unwrap_err();
         assert!(refused.message().contains("Wellhead 0.6 or later"), "{refused}");
         assert_eq!(serve(b"{}", &|_| Ok(Vec::new())).unwrap_err().code, Code::INVALID_REQUEST);
+    }
+
+    #[test]
+    fn the_refusal_of_a_node_of_release_0_5_names_the_upgrade() {
+        let refused = decode(Err(Error::new(Code::INVALID_REQUEST, "missing field"))).unwrap_err();
+        assert_eq!((refused.code, refused.sql_state().code()), (Code::STATE, "57P03"));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use crate::syntax::{arguments_of, integer, sort_key, unnested};
 use sqlparser::ast::{
     self, FunctionArg, FunctionArgExpr, FunctionArgumentClause as Clause, NullTreatment,
 };
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::modifiers::Modifiers;
 use wellhead_expr::expr::{Expr, Scalar, call, case, lit};
 
@@ -43,8 +43,9 @@ impl AggregateCall {
             call.distinct |= name == "topkdistinct";
             call.args.truncate(1);
         }
-        let function = resolve_name(name)
-            .ok_or_else(|| Error::invalid_arg(format!("there is no aggregate {name}")))?;
+        let function = resolve_name(name).ok_or_else(|| {
+            Error::sql(SqlState::UndefinedFunction, format!("there is no aggregate {name}"))
+        })?;
         if !keeps_nulls(function) && nulls == Some(NullTreatment::RespectNulls) {
             return Err(unsupported("RESPECT NULLS", name));
         }
@@ -106,7 +107,7 @@ impl AggregateCall {
             }
             _ => return Ok(()),
         };
-        Err(Error::invalid_arg(why))
+        Err(Error::sql(SqlState::UndefinedFunction, why))
     }
 
     /// The call as the streams engine takes it, which may have scalar calls around it.
@@ -226,5 +227,8 @@ fn fraction(e: &Expr) -> Option<f64> {
 }
 
 fn unsupported(clause: &str, function: &str) -> Error {
-    Error::invalid_arg(format!("{clause} is not supported inside {function}()"))
+    Error::sql(
+        SqlState::FeatureNotSupported,
+        format!("{clause} is not supported inside {function}()"),
+    )
 }

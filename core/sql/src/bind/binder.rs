@@ -9,7 +9,7 @@ use crate::typing::{DayCounts, Typed};
 use crate::{Catalog, Position, Relation, RelationKind, SqlType};
 use sqlparser::ast;
 use std::rc::Rc;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::DEPTH_MAX;
 use wellhead_expr::expr::text::SourceText;
 
@@ -46,7 +46,10 @@ pub(super) fn typed_constant(e: &ast::Expr, text: &Annotations) -> Result<Typed>
     struct NoRelations;
     impl Catalog for NoRelations {
         fn relation(&self, name: &str, _: &TableOptions) -> Result<Relation> {
-            Err(Error::invalid_arg(format!("a value must be a constant, and cannot read {name}")))
+            Err(Error::sql(
+                SqlState::FeatureNotSupported,
+                format!("a value must be a constant, and cannot read {name}"),
+            ))
         }
     }
     let mut binder = Binder::new(text, &NoRelations, Mode::Continuous);
@@ -56,10 +59,14 @@ pub(super) fn typed_constant(e: &ast::Expr, text: &Annotations) -> Result<Typed>
 
 /// Rewords an error in the query of a view, whose positions are not those of the statement.
 pub fn in_definition(name: &str, is_view: bool, e: &Error) -> Error {
-    let (why, at) = wellhead_expr::sql::split_position(e).unwrap_or((e.message(), ""));
-    let at = at.strip_suffix(')').filter(|_| is_view);
-    let at = at.map_or_default(|at| format!("; at line {at} of the query of {name}"));
-    Error::new(e.code, format!("in {name}: {why}{at}"))
+    let why = e.without_position();
+    let at = match e.position() {
+        Some((line, column)) if is_view => {
+            format!("; at line {line}, column {column} of the query of {name}")
+        }
+        _ => String::new(),
+    };
+    why.reworded(format!("in {name}: {why}{at}"))
 }
 
 /// Binds one text: a statement, or a definition that it reads.
@@ -125,7 +132,7 @@ impl<'a> Binder<'a> {
         self.usage.views += 1;
         if self.usage.views > VIEWS_MAX {
             let why = format!("a query can use views at most {VIEWS_MAX} times");
-            return Err(Error::invalid_arg(why));
+            return Err(Error::sql(SqlState::StatementTooComplex, why));
         }
         let is_view = relation.kind == RelationKind::View;
         let reword = |e| in_definition(&relation.name, is_view, &e);
@@ -162,11 +169,14 @@ impl<'a> Binder<'a> {
         if self.usage.depth + more < max {
             return Ok(());
         }
-        Err(Error::invalid_arg(format!(
-            "subqueries, views and WITH queries are nested more than {} deep: compute a part with \
+        Err(Error::sql(
+            SqlState::StatementTooComplex,
+            format!(
+                "subqueries, views and WITH queries are nested more than {} deep: compute a part with \
              CREATE ... AS SELECT",
-            max - 1
-        )))
+                max - 1
+            ),
+        ))
     }
 
     pub fn expression_depth_max(&self) -> usize {
@@ -179,10 +189,13 @@ impl<'a> Binder<'a> {
         if self.usage.relations <= max {
             return Ok(());
         }
-        Err(Error::invalid_arg(format!(
-            "a statement can read at most {max} streams, tables and subqueries, counting each use \
+        Err(Error::sql(
+            SqlState::StatementTooComplex,
+            format!(
+                "a statement can read at most {max} streams, tables and subqueries, counting each use \
              of a view or WITH query: compute a part with CREATE ... AS SELECT"
-        )))
+            ),
+        ))
     }
 
     pub fn count_nodes(&mut self, nodes: usize) -> Result<()> {
@@ -190,10 +203,13 @@ impl<'a> Binder<'a> {
         if self.usage.nodes + self.columns.next_id().0 <= NODES_MAX {
             return Ok(());
         }
-        Err(Error::invalid_arg(format!(
-            "the statement expands to more than {NODES_MAX} columns and operators: compute a part \
+        Err(Error::sql(
+            SqlState::StatementTooComplex,
+            format!(
+                "the statement expands to more than {NODES_MAX} columns and operators: compute a part \
              with CREATE ... AS SELECT"
-        )))
+            ),
+        ))
     }
 
     pub fn limit(&self, continuous: usize, one_off: usize) -> usize {
@@ -234,6 +250,7 @@ impl<'a> Binder<'a> {
         checked.map_err(|refusal| {
             let keyword = refusal.split(' ').next().unwrap_or_default();
             error(self.text.keyword(&[keyword], start), &refusal)
+                .with_state(SqlState::FeatureNotSupported)
         })
     }
 }

@@ -12,7 +12,7 @@ use crate::typing::{self, AggregateTyping, Typed, postgres};
 use crate::{Position, SqlType, aggregate};
 use sqlparser::ast;
 use wellhead_base::error::Cause;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Type;
 use wellhead_expr::expr::lambda::LAMBDA;
 use wellhead_expr::expr::{Expr, PROCTIME, Scalar, Signature, call, col, functions, lit};
@@ -125,7 +125,7 @@ impl Binder<'_> {
         let is_int = |arg: &Typed| matches!(arg.ty, SqlType::Int | SqlType::Null);
         if !(1..=3).contains(&args.len()) || !args.iter().all(is_int) {
             let why = "range takes one to three integers: for other types, use generate_series";
-            return Err(Error::invalid_arg(why));
+            return Err(Error::sql(SqlState::UndefinedFunction, why));
         }
 
         let args = args.into_iter().map(|arg| typing::cast(arg, &SqlType::Int));
@@ -190,9 +190,12 @@ impl Binder<'_> {
 
         let read = bound.expressions_mut().into_iter().flat_map(|e| ColumnId::all_in(e)).max();
         if read.is_some_and(|id| id.0 < self.block().first_id) {
-            return Err(Error::invalid_arg(format!(
-                "{text} of an outer query is not supported in a subquery: compute it in FROM"
-            )));
+            return Err(Error::sql(
+                SqlState::FeatureNotSupported,
+                format!(
+                    "{text} of an outer query is not supported in a subquery: compute it in FROM"
+                ),
+            ));
         }
         self.check_aggregate_allowed(&text)?;
         let known = self.block().group_by.aggregates.iter().find(|a| a.call == bound).map(|a| a.id);
@@ -212,7 +215,7 @@ impl Binder<'_> {
             Clause::Constant | Clause::From => ", which is not allowed here: use a subquery",
             _ => return Ok(()),
         };
-        Err(Error::invalid_arg(format!("{call} is an aggregate{why}")))
+        Err(Error::sql(SqlState::GroupingError, format!("{call} is an aggregate{why}")))
     }
 
     pub fn read_result(&mut self, id: ColumnId, result: CallResult) -> Result<Typed> {

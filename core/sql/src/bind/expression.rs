@@ -5,7 +5,7 @@ use crate::SqlType;
 use crate::syntax::{name_parts, unnested};
 use crate::typing::{self, Typed};
 use sqlparser::ast::{self, BinaryOperator as B, Expr as E};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::decimal::{DIGITS_MAX, Decimal};
 use wellhead_expr::expr::{Expr, Scalar, lit};
 use wellhead_expr::{Type, calendar};
@@ -15,12 +15,15 @@ impl Binder<'_> {
         let max = self.expression_depth_max();
         self.usage.expression_depth += 1;
         let bound = if self.usage.expression_depth > max + 1 {
-            Err(Error::invalid_arg(format!("the expression is nested more than {max} deep")))
+            Err(Error::sql(
+                SqlState::StatementTooComplex,
+                format!("the expression is nested more than {max} deep"),
+            ))
         } else {
             self.count_nodes(1).and_then(|()| self.node(e))
         };
         self.usage.expression_depth -= 1;
-        bound.map_err(|x| if x.has_position() { x } else { self.position(e).annotate(&x) })
+        bound.map_err(|x| if x.position().is_some() { x } else { self.position(e).annotate(&x) })
     }
 
     pub fn exprs(&mut self, list: &[&E]) -> Result<Vec<Typed>> {
@@ -35,9 +38,10 @@ impl Binder<'_> {
         }
         typing::condition(value.clone()).map(|condition| condition.expr).map_err(|_| {
             let Typed { expr, ty, .. } = value;
-            Error::invalid_arg(format!(
-                "a filter needs a condition, but \"{expr}\" is of type {ty}"
-            ))
+            Error::sql(
+                SqlState::DatatypeMismatch,
+                format!("a filter needs a condition, but \"{expr}\" is of type {ty}"),
+            )
         })
     }
 
@@ -67,7 +71,8 @@ impl Binder<'_> {
             return self.copy(&column.value);
         }
         if let Some(literal) = literal(e) {
-            let literal = literal.map_err(|x| self.syntax_error(e, x.message()))?;
+            let literal =
+                literal.map_err(|x| self.syntax_error(e, x.message()).with_state(x.sql_state()))?;
             return Ok(self.with_microseconds(e, literal));
         }
         match e {
@@ -104,12 +109,13 @@ impl Binder<'_> {
                     .map(|field| field.as_ref().map(ToString::to_string));
                 let value = self.expr(&interval.value)?;
                 typing::interval(value, unit.as_deref(), last.as_deref())
-                    .map_err(|x| self.syntax_error(e, x.message()))
+                    .map_err(|x| self.syntax_error(e, x.message()).with_state(x.sql_state()))
             }
 
             E::Cast { kind, expr, data_type, format: None } => {
                 let value = self.expr(expr)?;
-                let to = cast_target(data_type).map_err(|x| self.syntax_error(e, x.message()))?;
+                let to = cast_target(data_type)
+                    .map_err(|x| self.syntax_error(e, x.message()).with_state(x.sql_state()))?;
                 let exact = long_decimal(expr).filter(|_| matches!(to, SqlType::Decimal { .. }));
                 let value = exact.unwrap_or(value);
                 let is_try = matches!(kind, ast::CastKind::TryCast | ast::CastKind::SafeCast);
@@ -295,9 +301,10 @@ fn literal(e: &E) -> Option<Result<Typed>> {
             V::SingleQuotedString(text) | V::EscapedStringLiteral(text) => {
                 Ok(typing::literal(text.as_str().into()))
             }
-            V::Placeholder(name) => {
-                Err(Error::invalid_arg(format!("the parameter {name} has no value")))
-            }
+            V::Placeholder(name) => Err(Error::sql(
+                SqlState::UndefinedParameter,
+                format!("the parameter {name} has no value"),
+            )),
             _ => return None,
         },
         E::UnaryOp { op: ast::UnaryOperator::Minus, expr } => match &**expr {

@@ -8,7 +8,7 @@ use crate::plan::{
 use crate::syntax::{self, RelationName, WindowTableCall, table_position};
 use crate::{Position, RelationKind, SqlType, typing};
 use sqlparser::ast::{self, TableFactor};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 const METADATA_TYPES: [SqlType; 5] =
     [SqlType::Timestamp, SqlType::String, SqlType::Int, SqlType::Int, SqlType::Json];
@@ -67,7 +67,12 @@ impl Binder<'_> {
             TableFactor::NestedJoin { table_with_joins, alias } => {
                 (self.nested_join(table_with_joins)?, alias)
             }
-            other => return Err(Error::invalid_arg(format!("{other} is not supported"))),
+            other => {
+                return Err(Error::sql(
+                    SqlState::FeatureNotSupported,
+                    format!("{other} is not supported"),
+                ));
+            }
         };
         self.apply_version(factor, &mut input.item)?;
         if let Some(alias) = alias {
@@ -189,9 +194,12 @@ impl Binder<'_> {
     ) -> Result<Input> {
         let function = name.to_string().to_ascii_lowercase();
         if !["range", "generate_series"].contains(&function.as_str()) {
-            return Err(Error::invalid_arg(format!(
-                "there is no table function {name}: select from a stream, a table or a file"
-            )));
+            return Err(Error::sql(
+                SqlState::UndefinedFunction,
+                format!(
+                    "there is no table function {name}: select from a stream, a table or a file"
+                ),
+            ));
         }
         let args = self.exprs(&syntax::plain_arguments(name, args)?)?;
         let is_instant = args.iter().any(|arg| arg.is_instant);
@@ -212,7 +220,10 @@ impl Binder<'_> {
             let name = scope::synonym(name).filter(|_| is_missing).unwrap_or(name);
             let value = &bindings[scope::require(&bindings, None, name)?].value;
             ColumnId::all_in(&value.expr).pop().ok_or_else(|| {
-                Error::invalid_arg(format!("{name} is not a column of the window's input"))
+                Error::sql(
+                    SqlState::UndefinedColumn,
+                    format!("{name} is not a column of the window's input"),
+                )
             })
         };
         let time = column(&call.time)?;
@@ -287,5 +298,8 @@ impl Binder<'_> {
 }
 
 pub(super) fn wrong_width(expected: usize, found: usize) -> Error {
-    Error::invalid_arg(format!("expected {expected} column(s) here, but there are {found}"))
+    Error::sql(
+        SqlState::InvalidColumnReference,
+        format!("expected {expected} column(s) here, but there are {found}"),
+    )
 }

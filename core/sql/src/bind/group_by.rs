@@ -13,7 +13,7 @@ use crate::{Position, SqlType};
 use sqlparser::ast;
 use std::collections::HashSet;
 use wellhead_base::error::Cause;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::{Expr, lit};
 use wellhead_expr::sql::names;
 
@@ -199,6 +199,7 @@ impl Binder<'_> {
             let index = |e: &Expr| block.group_by.keys.iter().position(|key| key.expr == *e);
             let keys = args.iter().map(index).collect::<Option<_>>().ok_or_else(|| {
                 error(block.select.position, "the arguments of grouping() must be in GROUP BY")
+                    .with_state(SqlState::GroupingError)
             })?;
             match block.group_by.sets {
                 Some(_) => block.group_by.groupings.push((id, keys)),
@@ -349,10 +350,13 @@ impl Grouped {
             None => is_own && ROW_METADATA.iter().any(|(n, _)| n == name),
         };
         let Some(name) = e.columns().into_iter().find(is_input) else { return Ok(()) };
-        Err(Error::invalid_arg(format!(
-            "the column \"{}\" is neither grouped by nor inside an aggregate",
-            wellhead_expr::expr::col(name)
-        )))
+        Err(Error::sql(
+            SqlState::GroupingError,
+            format!(
+                "the column \"{}\" is neither grouped by nor inside an aggregate",
+                wellhead_expr::expr::col(name)
+            ),
+        ))
     }
 }
 
@@ -401,9 +405,12 @@ fn check_set_count(sets: usize) -> Result<()> {
     if sets <= GROUPING_SETS_MAX {
         return Ok(());
     }
-    Err(Error::invalid_arg(format!(
-        "GROUP BY exceeds the limit of {GROUPING_SETS_MAX} grouping sets (a CUBE of {} \
+    Err(Error::sql(
+        SqlState::StatementTooComplex,
+        format!(
+            "GROUP BY exceeds the limit of {GROUPING_SETS_MAX} grouping sets (a CUBE of {} \
          expressions): list those that you need in GROUPING SETS",
-        GROUPING_SETS_MAX.ilog2()
-    )))
+            GROUPING_SETS_MAX.ilog2()
+        ),
+    ))
 }

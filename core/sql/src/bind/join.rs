@@ -9,7 +9,7 @@ use crate::typing::{self, Typed};
 use sqlparser::ast::{self, JoinConstraint, JoinOperator as J};
 use std::ops::Range;
 use wellhead_base::error::Cause;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::text::ExprConverter;
 use wellhead_expr::expr::{Expr, Scalar, call, lit};
 
@@ -59,7 +59,7 @@ impl Binder<'_> {
             if self.mode == Mode::Continuous && !is_cross && !has_condition {
                 let why = "JOIN without ON is not supported in a continuous query: add ON, or \
                            write CROSS JOIN";
-                return Err(error(position, why));
+                return Err(error(position, why).with_state(SqlState::FeatureNotSupported));
             }
             if matches!(join.join_operator, J::RightSemi(_) | J::RightAnti(_)) {
                 right = self.swap_sides(right)?;
@@ -134,14 +134,16 @@ impl Binder<'_> {
     fn add_inputs(&mut self, qualifier: &str, bindings: Vec<Binding>) -> Result<Sides> {
         let (max, block) = (self.limit(64, 1_000), self.block());
         if block.select.joins.len() == max {
-            return Err(Error::invalid_arg(format!(
-                "a SELECT can have at most {max} joins: compute a part with CREATE ... AS"
-            )));
+            return Err(Error::sql(
+                SqlState::StatementTooComplex,
+                format!("a SELECT can have at most {max} joins: compute a part with CREATE ... AS"),
+            ));
         }
         if block.inputs.iter().any(|b| b.qualifier == qualifier) {
-            return Err(Error::invalid_arg(format!(
-                "two streams of the query are called {qualifier}: give one an alias"
-            )));
+            return Err(Error::sql(
+                SqlState::DuplicateAlias,
+                format!("two streams of the query are called {qualifier}: give one an alias"),
+            ));
         }
         let left = 0..block.inputs.len();
         block.inputs.extend(bindings);
@@ -223,7 +225,8 @@ impl Binder<'_> {
             let subqueries = self.block().select.subqueries.len();
             join.as_of = Some(self.among(time, &sides.left)?.expr);
             if self.block().select.subqueries.len() > subqueries {
-                return Err(Error::invalid_arg(
+                return Err(Error::sql(
+                    SqlState::FeatureNotSupported,
                     "FOR SYSTEM_TIME AS OF needs a constant timestamp, a parameter or the left \
                      row's time, not a subquery",
                 ));

@@ -11,7 +11,7 @@ use crate::typing::Typed;
 use crate::{Position, aggregate};
 use sqlparser::ast;
 use std::collections::{HashMap, HashSet};
-use wellhead_base::Result;
+use wellhead_base::{Result, SqlState};
 use wellhead_expr::expr::{Expr, Scalar, functions};
 
 /// The functions that name their column when a one-off query reads a classic view.
@@ -136,7 +136,7 @@ impl Binder<'_> {
             {
                 let name = &binding.name;
                 let why = format!("two columns of the query are called {name}: rename one with AS");
-                return Err(error(position, &why));
+                return Err(error(position, &why).with_state(SqlState::DuplicateColumn));
             }
             let collides = namesake.is_some() || aliases.contains(&binding.name);
             if collides && can_qualify && !binding.qualifier.is_empty() {

@@ -9,7 +9,7 @@ use crate::typing::{self, Typed};
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use sqlparser::ast::{self, LimitClause, OrderByKind};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Schema;
 use wellhead_expr::expr::{Bound, lit};
 
@@ -54,7 +54,8 @@ impl Binder<'_> {
         let is_allowed = select.distinct != Distinct::Rows || rest.columns().is_empty();
         let (name, position) = (format!("_order{}", select.items.len()), self.position(e));
         if !is_allowed {
-            return Err(error(position, &format!("with DISTINCT, ORDER BY {e} must be selected")));
+            return Err(error(position, &format!("with DISTINCT, ORDER BY {e} must be selected"))
+                .with_state(SqlState::InvalidColumnReference));
         }
         let id = self.columns.add(&name, ty);
         self.block().select.items.push(Item { id, expr, naming: Naming::Hidden, position });
@@ -71,10 +72,13 @@ impl Binder<'_> {
             let added = block.select.items.get(at).filter(|item| item.naming != Naming::Hidden);
             let added = added.map(|i| Typed::new(i.expr.clone(), self.columns[i.id].ty.clone()));
             return block.aliases.get(at).map(|b| b.value.clone()).or(added).ok_or_else(|| {
-                Error::invalid_arg(format!(
-                    "ORDER BY {n} is not a position in the select list, which has {} column(s)",
-                    block.aliases.len()
-                ))
+                Error::sql(
+                    SqlState::InvalidColumnReference,
+                    format!(
+                        "ORDER BY {n} is not a position in the select list, which has {} column(s)",
+                        block.aliases.len()
+                    ),
+                )
             });
         }
         if let ast::Expr::Identifier(name) = e

@@ -9,7 +9,7 @@ use crate::syntax::{arguments_of, sort_key};
 use crate::typing::{self, Typed, postgres};
 use crate::{Position, SqlType};
 use sqlparser::ast::{self, NamedWindowDefinition, NamedWindowExpr, WindowFrameBound, WindowSpec};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::{DEPTH_MAX, Expr, Scalar};
 
 const DAY_MS: i64 = 86_400_000;
@@ -30,11 +30,13 @@ impl Binder<'_> {
     ) -> Result<Typed> {
         let block = self.block();
         if block.clause == Clause::Aggregate {
-            return Err(Error::invalid_arg(
+            return Err(Error::sql(
+                SqlState::GroupingError,
                 "OVER inside an aggregate is not supported: use a subquery",
             ));
         } else if block.clause != Clause::Select && block.clause < Clause::Qualify {
-            return Err(Error::invalid_arg(
+            return Err(Error::sql(
+                SqlState::WindowingError,
                 "OVER is only allowed in the select list, QUALIFY and ORDER BY",
             ));
         }
@@ -55,7 +57,8 @@ impl Binder<'_> {
         let mut later =
             select.windows.iter().map(|w| w.id).chain(select.unnests.iter().map(|u| u.id));
         if later.any(|id| read.contains(&id)) {
-            return Err(Error::invalid_arg(
+            return Err(Error::sql(
+                SqlState::WindowingError,
                 "window functions cannot be nested, or read unnest(): use a subquery",
             ));
         }
@@ -137,9 +140,10 @@ impl Binder<'_> {
         let (start, end) = (&frame.start_bound, frame.end_bound.as_ref().unwrap_or(&CurrentRow));
         let invalid = |why: &str| {
             let units = frame.units;
-            Error::invalid_arg(format!(
-                "the frame {units} BETWEEN {start} AND {end} is not supported: {why}"
-            ))
+            Error::sql(
+                SqlState::WindowingError,
+                format!("the frame {units} BETWEEN {start} AND {end} is not supported: {why}"),
+            )
         };
         if let (Following(None), _)
         | (_, Preceding(None))
@@ -176,7 +180,8 @@ fn window_function(
     args: &[Typed],
     ignore_nulls: bool,
 ) -> Result<(WindowFunction, SqlType)> {
-    let takes = |what: &str| Error::invalid_arg(format!("{name} takes {what}"));
+    let takes =
+        |what: &str| Error::sql(SqlState::UndefinedFunction, format!("{name} takes {what}"));
     Ok(match (name, args) {
         ("lag" | "lead", _) => lag(binder, args, name == "lead", ignore_nulls)?
             .ok_or_else(|| takes("a value, then optionally a constant offset and a default"))?,
@@ -273,7 +278,10 @@ fn ignores_nulls(f: &ast::Function) -> Result<bool> {
 fn find_window(name: &ast::Ident, named: &[NamedWindowDefinition]) -> Result<WindowSpec> {
     let at = named.iter().position(|window| window.0.value.eq_ignore_ascii_case(&name.value));
     let at = at.filter(|at| *at < DEPTH_MAX).ok_or_else(|| {
-        Error::invalid_arg(format!("there is no window {name}: add WINDOW {name} AS (...)"))
+        Error::sql(
+            SqlState::UndefinedObject,
+            format!("there is no window {name}: add WINDOW {name} AS (...)"),
+        )
     })?;
     match &named[at].1 {
         NamedWindowExpr::NamedWindow(other) => find_window(other, &named[..at]),
@@ -289,9 +297,12 @@ fn extend_window(spec: &WindowSpec, named: &[NamedWindowDefinition]) -> Result<W
         || !spec.order_by.is_empty() && !base.order_by.is_empty()
         || spec.window_frame.is_some() && base.window_frame.is_some()
     {
-        return Err(Error::invalid_arg(format!(
-            "a window based on {name} can only add the ORDER BY or the frame that {name} lacks"
-        )));
+        return Err(Error::sql(
+            SqlState::WindowingError,
+            format!(
+                "a window based on {name} can only add the ORDER BY or the frame that {name} lacks"
+            ),
+        ));
     }
     base.order_by.extend_from_slice(&spec.order_by);
     base.window_frame = base.window_frame.or_else(|| spec.window_frame.clone());

@@ -15,7 +15,7 @@ use crate::typing::{self, Typed};
 use sqlparser::ast::{self, BinaryOperator as B, Expr as E};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::Scalar;
 
 const TEXT: SqlType = SqlType::String;
@@ -111,7 +111,8 @@ impl Binder<'_> {
         if !types.expect(e, &TEXT.into()) {
             return self.infer_operands(types, e).map(|()| None);
         }
-        let missing = || Error::invalid_arg(format!("there is no parameter {e}"));
+        let missing =
+            || Error::sql(SqlState::UndefinedParameter, format!("there is no parameter {e}"));
         let sample = placeholder(e).and_then(|index| types.samples.borrow().get(&index).cloned());
         let value = typing::literal(sample.unwrap_or(Scalar::Null));
         pg.convert(value, &types.of(e).ok_or_else(missing)?.ty).map(Some)

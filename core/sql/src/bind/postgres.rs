@@ -9,7 +9,7 @@ use crate::typing::postgres::{self, Target};
 use crate::typing::{self, Typed};
 use crate::{Postgres, SqlType};
 use sqlparser::ast::{self, AccessExpr, BinaryOperator as B, Expr as E, Subscript, UnaryOperator};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::{Expr, Scalar};
 
 impl<'a> Binder<'a> {
@@ -105,7 +105,12 @@ impl<'a> Binder<'a> {
     fn with_default_escape(&mut self, pattern: &E, escape: &E) -> Result<Typed> {
         let escape = match self.expr(escape)?.expr {
             Expr::Lit(Scalar::String(text)) if text.chars().count() <= 1 => text,
-            _ => return Err(Error::invalid_arg("the escape of LIKE must be a constant character")),
+            _ => {
+                return Err(Error::sql(
+                    SqlState::FeatureNotSupported,
+                    "the escape of LIKE must be a constant character",
+                ));
+            }
         };
         let (special, replacement) = match escape.chars().next() {
             Some(c) if c.is_ascii_punctuation() => (format!(r"\{c}(.)|(\\)"), r"\\\1\2"),
@@ -158,9 +163,10 @@ impl<'a> Binder<'a> {
             (None, Some(unit)) if is_plain => {
                 self.call("*", vec![value, parse(format!("1 {unit}"))?])
             }
-            _ => {
-                Err(Error::invalid_arg("write the units in the text, as in INTERVAL '1 day 02:30'"))
-            }
+            _ => Err(Error::sql(
+                SqlState::FeatureNotSupported,
+                "write the units in the text, as in INTERVAL '1 day 02:30'",
+            )),
         }
     }
 
@@ -199,7 +205,12 @@ impl<'a> Binder<'a> {
                 AccessExpr::Dot(E::Identifier(member)) => {
                     pg.subscript(value, typing::literal(member.value.as_str().into()))?
                 }
-                other => return Err(Error::invalid_arg(format!("{other} is not supported here"))),
+                other => {
+                    return Err(Error::sql(
+                        SqlState::FeatureNotSupported,
+                        format!("{other} is not supported here"),
+                    ));
+                }
             };
         }
         Ok(Some(value))

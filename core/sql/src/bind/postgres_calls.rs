@@ -11,7 +11,7 @@ use crate::{Position, aggregate};
 use sqlparser::ast::{self, Expr as E, FunctionArg, FunctionArgExpr, FunctionArguments};
 use sqlparser::parser::Parser;
 use std::ops::ControlFlow;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::text::grammar;
 
 /// Each aggregate in a definition has the clauses of the call.
@@ -35,7 +35,10 @@ impl Binder<'_> {
         {
             let args = arguments_of(f)?;
             if args.len() != *count {
-                return Err(Error::invalid_arg(format!("{name} takes {count} argument(s)")));
+                return Err(Error::sql(
+                    SqlState::UndefinedFunction,
+                    format!("{name} takes {count} argument(s)"),
+                ));
             }
             return self.expr(&instantiate(text, f, &args)).map(Some);
         }
@@ -46,11 +49,18 @@ impl Binder<'_> {
             ("random" | "uuid" | "gen_random_uuid", _) if self.allows_volatile => {
                 self.check(clauses::scalar_function(f), position)?;
                 if !arguments_of(f)?.is_empty() {
-                    return Err(Error::invalid_arg(format!("{name} takes no arguments")));
+                    return Err(Error::sql(
+                        SqlState::UndefinedFunction,
+                        format!("{name} takes no arguments"),
+                    ));
                 }
                 self.usage.volatile_calls += 1;
                 let kernel = if name == "random" { "_pg_random" } else { "_pg_random_uuid" };
-                typing::call(kernel, Vec::new())?
+                // The number tells a copy of this call from another call.
+                typing::call(
+                    kernel,
+                    vec![typing::literal((self.usage.volatile_calls as i64).into())],
+                )?
             }
             _ if returns_set(&name) => self.unnest_call(&[&as_list(f)], position)?,
             _ => return Ok(None),
@@ -108,7 +118,10 @@ impl Binder<'_> {
         let is_distinct = matches!(&f.args, FunctionArguments::List(list)
             if list.duplicate_treatment == Some(ast::DuplicateTreatment::Distinct));
         if args.len() != 2 || is_distinct {
-            return Err(Error::invalid_arg(format!("{name} takes 2 arguments, without DISTINCT")));
+            return Err(Error::sql(
+                SqlState::UndefinedFunction,
+                format!("{name} takes 2 arguments, without DISTINCT"),
+            ));
         }
         self.expr(&instantiate(definition, f, &args))
     }
@@ -144,7 +157,10 @@ impl Binder<'_> {
                 (at.and_then(|at| args.get_mut(at)), value)
             else {
                 let known = INTERVAL_FIELDS.join(", ");
-                return Err(Error::invalid_arg(format!("make_interval takes {known}")));
+                return Err(Error::sql(
+                    SqlState::UndefinedFunction,
+                    format!("make_interval takes {known}"),
+                ));
             };
             *slot = self.expr(e)?;
         }
@@ -163,8 +179,9 @@ pub(super) fn statistic(name: &str) -> Option<String> {
     let (var_x, var_y) = (format!("var_pop({x})"), format!("var_pop({y})"));
     let covariance = format!("{}(ARRAY[{y}, {x}])", aggregate::COVARIANCE);
     let slope = format!("{covariance} / nullif({var_x}, 0)");
-    let ratio = format!("{covariance} / sqrt({var_x} * {var_y})");
-    let corr = format!("greatest(-1, least(1, {ratio}))");
+    let ratio = format!("({covariance} / sqrt({var_x} * {var_y}))");
+    // Rounding can exceed 1. Unlike least(), a division keeps a NaN.
+    let corr = format!("({ratio} / greatest(1, abs({ratio})))");
 
     Some(match name {
         "covar_pop" => covariance,

@@ -8,7 +8,7 @@ use crate::syntax::{self, error, query_position, to_position};
 use crate::typing::Typed;
 use sqlparser::ast::{self, SetExpr};
 use std::rc::Rc;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::sql::names;
 
 impl Binder<'_> {
@@ -45,11 +45,13 @@ impl Binder<'_> {
             SetExpr::Query(query) => self.query(query),
             SetExpr::SetOperation { .. } => self.set_operations(body),
             SetExpr::Values(values) => self.values(values, syntax::body_position(body)),
-            SetExpr::Table(_) => {
-                Err(Error::invalid_arg("TABLE is not supported: write SELECT * FROM name"))
-            }
+            SetExpr::Table(_) => Err(Error::sql(
+                SqlState::FeatureNotSupported,
+                "TABLE is not supported: write SELECT * FROM name",
+            )),
             SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) | SetExpr::Merge(_) => {
-                Err(Error::invalid_arg(
+                Err(Error::sql(
+                    SqlState::FeatureNotSupported,
                     "INSERT, UPDATE, DELETE or MERGE inside a query is not supported: a query \
                      only reads",
                 ))
@@ -82,9 +84,10 @@ impl Binder<'_> {
         let cte = self.ctes[at].clone();
         if let Some(columns) = &cte.work_table {
             if columns.is_empty() {
-                return Err(Error::invalid_arg(format!(
-                    "{name} can read itself only after its UNION"
-                )));
+                return Err(Error::sql(
+                    SqlState::InvalidRecursion,
+                    format!("{name} can read itself only after its UNION"),
+                ));
             }
             let copies = columns.iter().map(|id| self.copy_column(*id)).collect();
             return Ok(Some((Source::WorkTable(columns[0].0), copies)));
@@ -100,10 +103,11 @@ impl Binder<'_> {
         self.ctes.splice(at.., ctes);
         self.blocks.extend(blocks);
         if cte.is_used && self.usage.volatile_calls > volatile_calls {
-            self.warn(format!(
-                "the WITH query {name} runs again at each use, with other random values: derive \
-                 them from hash() of a key"
-            ));
+            let why = format!(
+                "the WITH query {name} would run again at each use, with other random values: \
+                 derive them from hash() of a key, or store them with CREATE TABLE ... AS"
+            );
+            return Err(Error::sql(SqlState::FeatureNotSupported, why));
         }
         let (source, columns) = self.derived(query?);
         self.rename(&columns, &cte.tree.alias)?;
@@ -126,7 +130,7 @@ impl Binder<'_> {
         else {
             let why = "a recursive query must be a UNION of its first rows and a step, without \
                        ORDER BY and LIMIT";
-            return Err(error(position, why));
+            return Err(error(position, why).with_state(SqlState::InvalidRecursion));
         };
         let own = self.ctes.len();
         self.ctes.push(Cte { work_table: Some(Vec::new()), ..cte.clone() });
@@ -135,8 +139,19 @@ impl Binder<'_> {
         let output: Vec<_> = first.output.iter().map(|id| self.copy_column(*id)).collect();
         self.rename(&output, &cte.tree.alias)?;
         self.ctes[own].work_table = Some(output.clone());
+        let step = self.body(right)?;
+        // It has a row even if the last step added none, so the query would never end.
+        if let Body::Select(select) = &step.body
+            && select.group_by.as_ref().is_some_and(|groups| !groups.aggregates.is_empty())
+            && select.inputs().any(|item| matches!(item.source, Source::WorkTable(_)))
+        {
+            let why = "the step of a recursive query cannot aggregate its own rows: aggregate the \
+                       whole result instead";
+            return Err(error(select.position, why).with_state(SqlState::InvalidRecursion));
+        }
+
         let mut inputs = Vec::new();
-        for input in [first, self.body(right)?] {
+        for input in [first, step] {
             super::sets::check_width("UNION", output.len(), &input)?;
             let cast = |(from, to): (&ColumnId, &ColumnId)| {
                 self.convert(self.typed(*from), &self.columns[*to].ty)
@@ -156,7 +171,8 @@ impl Binder<'_> {
             for row in &values.rows {
                 if row.content.len() != width {
                     let why = format!("expected {width} value(s) in each row of VALUES");
-                    return Err(error(to_position(row.opening_token.0.span.start), &why));
+                    let position = to_position(row.opening_token.0.span.start);
+                    return Err(position.annotate(&Error::sql(SqlState::SyntaxError, why)));
                 }
                 for (column, e) in columns.iter_mut().zip(&row.content) {
                     if let Some(above) =
@@ -171,7 +187,7 @@ impl Binder<'_> {
         })?;
         if let Some(subquery) = block.select.subqueries.first() {
             let why = "a subquery in VALUES is not supported: use SELECT and UNION ALL";
-            return Err(error(subquery.position, why));
+            return Err(error(subquery.position, why).with_state(SqlState::FeatureNotSupported));
         }
         let (mut rows, mut output) = (vec![Vec::new(); values.rows.len()], Vec::new());
         for column in columns {

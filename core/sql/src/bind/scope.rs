@@ -10,7 +10,7 @@ use crate::typing::Typed;
 use sqlparser::ast;
 use std::ops::Range;
 use wellhead_base::error::Cause;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::{Expr, col};
 use wellhead_expr::sql::names;
 use wellhead_expr::types::nearest;
@@ -142,10 +142,13 @@ impl Binder<'_> {
             return Ok((2, found));
         }
         if block.clause == Clause::Constant {
-            return Err(Error::invalid_arg(format!(
-                "a value must be a constant, but {} is a column: put strings in single quotes",
-                parts[0]
-            )));
+            return Err(Error::sql(
+                SqlState::FeatureNotSupported,
+                format!(
+                    "a value must be a constant, but {} is a column: put strings in single quotes",
+                    parts[0]
+                ),
+            ));
         }
         Err(no_column(block.visible(), None, parts[0]))
     }
@@ -293,5 +296,8 @@ fn no_column(bindings: &[Binding], of: Option<&str>, name: &str) -> Error {
     let among = if all.is_empty() { "" } else { " among " };
     let subject = of.map_or("there is".to_owned(), |of| format!("{of} has"));
     let all = names::listed(all.into_iter());
-    Error::invalid_arg(format!("{subject} no column \"{name}\"{among}{all}{near}"))
+    Error::sql(
+        SqlState::UndefinedColumn,
+        format!("{subject} no column \"{name}\"{among}{all}{near}"),
+    )
 }

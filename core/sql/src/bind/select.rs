@@ -7,7 +7,7 @@ use crate::Position;
 use crate::plan::{Distinct, Located, Naming, Query, SortKey};
 use crate::syntax::{self, Part, error, to_position};
 use sqlparser::ast::{self, SelectItem, SelectItemQualifiedWildcardKind as Qualified};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::{Expr, Scalar};
 
 /// `SELECT *, *` doubles the columns at each level.
@@ -113,7 +113,7 @@ impl Binder<'_> {
             }));
             if selected.len() > COLUMNS_MAX {
                 let why = format!("a SELECT can have at most {COLUMNS_MAX} columns");
-                return Err(error(position, &why));
+                return Err(error(position, &why).with_state(SqlState::TooManyColumns));
             }
         }
         if selected.is_empty() {
@@ -141,11 +141,17 @@ impl Binder<'_> {
             SelectItem::QualifiedWildcard(Qualified::ObjectName(of), options) => {
                 let of = syntax::dotted(of);
                 let found = self.block().qualifier(&of).map(str::to_owned).ok_or_else(|| {
-                    Error::invalid_arg(format!("{of}.*: the query reads no such stream"))
+                    Error::sql(
+                        SqlState::UndefinedTable,
+                        format!("{of}.*: the query reads no such stream"),
+                    )
                 })?;
                 self.wildcard(Some(found), options)
             }
-            other => Err(Error::invalid_arg(format!("{other} is not supported: list the columns"))),
+            other => Err(Error::sql(
+                SqlState::FeatureNotSupported,
+                format!("{other} is not supported: list the columns"),
+            )),
         }
     }
 
@@ -155,7 +161,10 @@ impl Binder<'_> {
         options: &ast::WildcardAdditionalOptions,
     ) -> Result<Vec<(Binding, Naming)>> {
         if self.block().select.from.is_none() {
-            return Err(Error::invalid_arg("expected FROM: * selects the columns of its inputs"));
+            return Err(Error::sql(
+                SqlState::SyntaxError,
+                "expected FROM: * selects the columns of its inputs",
+            ));
         }
         let is_listed = |b: &&Binding| match &of {
             None => b.visibility == Visibility::Listed,

@@ -6,7 +6,7 @@ use crate::syntax::{body_position, error};
 use crate::typing::{self, Typed};
 use crate::{Position, SqlType};
 use sqlparser::ast::{self, SetExpr, SetQuantifier as Q};
-use wellhead_base::Result;
+use wellhead_base::{Result, SqlState};
 use wellhead_expr::expr::Scalar;
 use wellhead_expr::sql::names;
 
@@ -69,7 +69,7 @@ impl Binder<'_> {
                     "the column {name} of a {keyword} is both {} and {}: add a CAST",
                     first.ty, other.ty
                 );
-                error(first_item(at), &why)
+                error(first_item(at), &why).with_state(SqlState::DatatypeMismatch)
             })?;
             let is_instant = values.iter().any(|value| value.is_instant);
             for ((row, value), query) in rows.iter_mut().zip(values).zip(&queries) {
@@ -122,7 +122,7 @@ pub(super) fn check_width(keyword: &str, width: usize, query: &Query) -> Result<
         return Ok(());
     }
     let why = format!("the queries of a {keyword} have {width} and {own} columns");
-    Err(error(first_item(query), &why))
+    Err(error(first_item(query), &why).with_state(SqlState::SyntaxError))
 }
 
 fn first_item(query: &Query) -> Position {

@@ -11,7 +11,7 @@ use crate::plan::{Query, Subquery, SubqueryKind};
 use crate::syntax::unnested;
 use crate::typing::Typed;
 use sqlparser::ast::{self, Expr as E};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 impl Binder<'_> {
     pub fn subquery_expression(&mut self, e: &E) -> Result<Typed> {
@@ -32,7 +32,10 @@ impl Binder<'_> {
             E::AnyOp { left, compare_op, right, .. } | E::AllOp { left, compare_op, right } => {
                 let is_all = matches!(e, E::AllOp { .. });
                 let operator = comparison(compare_op).ok_or_else(|| {
-                    Error::invalid_arg(format!("{compare_op} is not supported with ANY and ALL"))
+                    Error::sql(
+                        SqlState::FeatureNotSupported,
+                        format!("{compare_op} is not supported with ANY and ALL"),
+                    )
                 })?;
                 let operator = if is_all { opposite(operator) } else { operator };
                 match unnested(right) {
@@ -47,7 +50,10 @@ impl Binder<'_> {
 
     fn rows(&mut self, query: &ast::Query, width: Option<usize>) -> Result<Query> {
         if self.block().clause == Clause::Constant {
-            return Err(Error::invalid_arg("a value must be a constant, and not a subquery"));
+            return Err(Error::sql(
+                SqlState::FeatureNotSupported,
+                "a value must be a constant, and not a subquery",
+            ));
         }
         self.count_relation()?;
         let query = self.subquery(query)?;

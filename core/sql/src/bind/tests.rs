@@ -143,15 +143,15 @@ fn at_time_zone_in_a_classic_view_converts_an_instant_to_local_time_and_back() {
 }
 
 #[test]
-fn a_volatile_with_query_that_runs_again_gets_one_warning() {
-    for (text, part) in [
-        ("WITH r AS (SELECT random() AS x) FROM r UNION ALL FROM r", "WITH query r runs again"),
-        ("WITH r AS (SELECT random()), u AS (FROM r) FROM u", ""),
-        ("WITH r AS (FROM s) SELECT random() FROM r, r AS q", ""),
+fn a_volatile_with_query_can_be_used_only_once() {
+    let twice = "WITH r AS (SELECT random() AS x) FROM r UNION ALL FROM r";
+    let refused = bound(twice, Mode::OneOff).unwrap_err();
+    assert!(refused.message().contains("WITH query r would run again"), "{refused}");
+    for once in [
+        "WITH r AS (SELECT random()), u AS (FROM r) FROM u",
+        "WITH r AS (FROM s) SELECT random() FROM r, r AS q",
     ] {
-        let warnings = bound(text, Mode::OneOff).unwrap().warnings;
-        assert_eq!(warnings.len(), usize::from(!part.is_empty()), "{text}: {warnings:?}");
-        assert!(warnings.iter().all(|warning| warning.contains(part)), "{text}: {warnings:?}");
+        assert_eq!(bound(once, Mode::OneOff).unwrap().warnings, [""; 0], "{once}");
     }
 }
 

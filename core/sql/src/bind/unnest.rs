@@ -10,7 +10,7 @@ use crate::typing::{self, Typed};
 use crate::{Position, SqlType};
 use sqlparser::ast;
 use std::iter::repeat;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::Expr;
 
 impl Binder<'_> {
@@ -40,7 +40,9 @@ impl Binder<'_> {
         let name = alias.map_or(function, |alias| &alias.name.value);
         let named = alias.map_or(0, |alias| alias.columns.len());
         let fields = match &elements[..] {
-            [] => return Err(Error::invalid_arg("UNNEST needs a list or a map")),
+            [] => {
+                return Err(Error::sql(SqlState::DatatypeMismatch, "UNNEST needs a list or a map"));
+            }
             [SqlType::Struct(fields)] if named != 1 + usize::from(ordinality) => fields.clone(),
             _ => Vec::new(),
         };
@@ -51,10 +53,13 @@ impl Binder<'_> {
         let mut columns = if expands { fields.clone() } else { whole.collect() };
         columns.extend(ordinality.then(|| ("ordinality".to_owned(), SqlType::Int)));
         if named != columns.len() && named > 0 && !is_postgres {
-            return Err(Error::invalid_arg(format!(
-                "this UNNEST has {} column(s): name each, as in AS {name} (a, b)",
-                columns.len()
-            )));
+            return Err(Error::sql(
+                SqlState::InvalidColumnReference,
+                format!(
+                    "this UNNEST has {} column(s): name each, as in AS {name} (a, b)",
+                    columns.len()
+                ),
+            ));
         }
         let columns = columns.into_iter().zip(instants.into_iter().chain(repeat(false)));
         let columns =
@@ -99,9 +104,11 @@ impl Binder<'_> {
     pub fn unnest_call(&mut self, args: &[&ast::Expr], position: Position) -> Result<Typed> {
         if !matches!(self.block().clause, Clause::Select | Clause::GroupBy | Clause::OrderBy) {
             let why = "unnest() is only allowed in the select list and in FROM";
-            return Err(Error::invalid_arg(why));
+            return Err(Error::sql(SqlState::FeatureNotSupported, why));
         }
-        let [list] = args else { return Err(Error::invalid_arg("unnest takes one list")) };
+        let [list] = args else {
+            return Err(Error::sql(SqlState::UndefinedFunction, "unnest takes one list"));
+        };
         let list = self.expr(list)?;
         let (is_instant, (list, element)) = (list.is_instant, list_of(list)?);
         let known = self.block().select.unnests.iter().find(|u| u.list == list).map(|u| u.id);
@@ -123,10 +130,10 @@ pub(super) fn list_of(value: Typed) -> Result<(Expr, SqlType)> {
     };
     match list.ty {
         SqlType::List(element) => Ok((list.expr, *element)),
-        other => Err(Error::invalid_arg(format!(
-            "UNNEST needs a list or a map, but {} is {other}",
-            list.expr
-        ))),
+        other => Err(Error::sql(
+            SqlState::DatatypeMismatch,
+            format!("UNNEST needs a list or a map, but {} is {other}", list.expr),
+        )),
     }
 }
 

@@ -241,6 +241,7 @@ impl TokenCursor<'_> {
         if !self.at_word("DROP") || !is_relation {
             return Ok(None);
         }
+        let is_plain_view = is_word(self.peek_second(), "VIEW");
         let drop = self.statement()?;
         let Statement::Drop { kind, name, if_exists, delete_topic } = drop else {
             unreachable!("it starts with DROP")
@@ -250,7 +251,14 @@ impl TokenCursor<'_> {
         }
         let cascade = !self.accept("RESTRICT") && self.accept("CASCADE");
         let kind = if kind == Kind::GlobalTable { Kind::Table } else { kind };
-        Ok(Some(Statement::DropWithData { kind, name, if_exists, delete_topic, cascade }))
+        Ok(Some(Statement::DropWithData {
+            is_plain_view,
+            kind,
+            name,
+            if_exists,
+            delete_topic,
+            cascade,
+        }))
     }
 }
 

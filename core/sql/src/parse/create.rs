@@ -8,7 +8,7 @@ use crate::plan::{arguments, reads_clock};
 use crate::syntax::{Column, Constraints, Kind, Options, Query, Statement, option};
 use crate::typing::postgres::Target;
 use sqlparser::tokenizer::{Location, Token};
-use wellhead_base::Result;
+use wellhead_base::{Result, SqlState};
 use wellhead_expr::expr::text::{DefaultResolver, ExprConverter, nested_type};
 use wellhead_expr::expr::{Expr, PSEUDO, Scalar, col};
 use wellhead_expr::sql::names;
@@ -134,7 +134,8 @@ impl TokenCursor<'_> {
         {
             return Err(self
                 .source
-                .error(at, format!("the connector {other} is not supported: declare a topic")));
+                .error(at, format!("the connector {other} is not supported: declare a topic"))
+                .with_state(SqlState::FeatureNotSupported));
         }
 
         if self.accept("AS") {
@@ -246,7 +247,12 @@ impl TokenCursor<'_> {
         if let Some((column, delay_ms, at)) = &list.watermark {
             let found = names::find(column, list.all.iter().map(|(name, _)| name.as_str()));
             let time = match found.map(|i| &list.all[i]) {
-                None => return Err(self.source.error(*at, format!("there is no column {column}"))),
+                None => {
+                    return Err(self
+                        .source
+                        .error(*at, format!("there is no column {column}"))
+                        .with_state(SqlState::UndefinedColumn));
+                }
                 Some((name, None) | (_, Some((Ok(Expr::Col(name)), _)))) => name.clone(),
                 Some((_, Some((Ok(e), _)))) if reads_clock(e) => {
                     return Err(self.source.error(*at, "processing time needs no WATERMARK"));
@@ -276,10 +282,15 @@ impl TokenCursor<'_> {
             [Expr::Col(c), Expr::Lit(Scalar::Int(ms @ 0..))] if c.eq_ignore_ascii_case(&column) => {
                 Ok((column, *ms, at))
             }
-            _ => Err(self.source.error(
-                start,
-                format!("this WATERMARK is not supported: write {column} - INTERVAL '5' SECOND"),
-            )),
+            _ => Err(self
+                .source
+                .error(
+                    start,
+                    format!(
+                        "this WATERMARK is not supported: write {column} - INTERVAL '5' SECOND"
+                    ),
+                )
+                .with_state(SqlState::FeatureNotSupported)),
         }
     }
 
@@ -340,7 +351,8 @@ impl TokenCursor<'_> {
                 if list.all.iter().any(|(n, _)| *n == name) {
                     return Err(self
                         .source
-                        .error(at, format!("there are two columns named \"{name}\"")));
+                        .error(at, format!("there are two columns named \"{name}\""))
+                        .with_state(SqlState::DuplicateColumn));
                 }
                 let computed = self.column(&name, &mut list)?;
                 list.all.push((name, computed));
@@ -348,7 +360,7 @@ impl TokenCursor<'_> {
             if let Some(word) = CONSTRAINTS.iter().chain(&["FOREIGN"]).find(|w| self.at_word(w)) {
                 let rule = "use PRIMARY KEY, NOT NULL, DEFAULT or CHECK";
                 return Err(
-                    self.unexpected(format!("the constraint {word} is not supported: {rule}"))
+                    self.unsupported(format!("the constraint {word} is not supported: {rule}"))
                 );
             }
             if !self.accept_token(&Token::Comma) {
@@ -374,7 +386,8 @@ impl TokenCursor<'_> {
                 None => {
                     return Err(self
                         .source
-                        .error(at, format!("there is no column {name} before PRIMARY KEY")));
+                        .error(at, format!("there is no column {name} before PRIMARY KEY"))
+                        .with_state(SqlState::UndefinedColumn));
                 }
             }
             if !self.accept_token(&Token::Comma) {
@@ -388,7 +401,7 @@ impl TokenCursor<'_> {
         if nested_type::starts(self.peek(), self.peek_second()) {
             let parsed =
                 nested_type::parse_logical(std::iter::repeat_with(|| self.p.next_token().token));
-            let mut ty = parsed.map_err(|e| self.source.error(at, e.message()))?;
+            let mut ty = parsed.map_err(|e| self.source.locate(at, &e))?;
             while self.accept_token(&Token::LBracket) {
                 self.expect_token(&Token::RBracket)?;
                 ty = SqlType::parse(&format!("{ty}[]"))?;
@@ -401,10 +414,7 @@ impl TokenCursor<'_> {
             Some(_) => Target::of(&written),
             None => SqlType::from_ast(&written).map(Target::from),
         };
-        Ok((
-            target.map_err(|e| self.source.error(at, e.message()))?,
-            crate::bind::has_time_zone(&written),
-        ))
+        Ok((target.map_err(|e| self.source.locate(at, &e))?, crate::bind::has_time_zone(&written)))
     }
 
     /// A word, or a string as in Flink.
@@ -433,7 +443,8 @@ impl TokenCursor<'_> {
             let Expr::Lit(value) = e else {
                 return Err(self
                     .source
-                    .error(at, format!("the option {name} must be a constant, not {e}")));
+                    .error(at, format!("the option {name} must be a constant, not {e}"))
+                    .with_state(SqlState::InvalidParameterValue));
             };
             let (name, value) = match (name.as_str(), value) {
                 ("scan.startup.mode", Scalar::String(mode)) => {

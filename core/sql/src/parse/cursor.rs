@@ -5,7 +5,7 @@ use crate::{Position, Postgres};
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 use std::sync::Arc;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::parse_duration;
 use wellhead_expr::expr::text::{ParsedExpr, SourceText, grammar, parser_of_tokens, tokenize};
 
@@ -100,9 +100,13 @@ impl<'a> TokenCursor<'a> {
     }
     pub fn unexpected(&self, what: impl std::fmt::Display) -> Error {
         if *self.peek() == Token::EOF {
-            return Error::invalid_arg(format!("{what} (at the end)")).into_positioned();
+            return self.source.error_at_end(what);
         }
-        self.source.error(self.location(), what)
+        self.source.error(self.location(), what).with_state(SqlState::SyntaxError)
+    }
+    /// Refuses valid SQL that begins at the next token.
+    pub fn unsupported(&self, what: impl std::fmt::Display) -> Error {
+        self.unexpected(what).with_state(SqlState::FeatureNotSupported)
     }
     pub fn parsed<T>(&self, r: Result<T, ParserError>) -> Result<T> {
         r.map_err(|e| self.source.parser(e, self.location()))
@@ -122,7 +126,7 @@ impl<'a> TokenCursor<'a> {
             if ends_frame && t.at_word("EXCLUDE") {
                 let why = "EXCLUDE in a window frame is not supported: combine a frame that ends \
                            at 1 PRECEDING with one that starts at 1 FOLLOWING";
-                return Some(t.unexpected(why));
+                return Some(t.unsupported(why));
             }
 
             previous = t.p.next_token().token;
@@ -229,7 +233,7 @@ impl<'a> TokenCursor<'a> {
             text = format!("{text} {}", unit.value);
             self.p.advance_token();
         }
-        let ms = parse_duration(&text).map_err(|e| self.source.error(at, e.message()))?;
+        let ms = parse_duration(&text).map_err(|e| self.source.locate(at, &e))?;
         if ms < 0 {
             Err(self.source.error(at, format!("{of} takes a duration that is not negative")))
         } else {

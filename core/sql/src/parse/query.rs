@@ -5,7 +5,7 @@ use crate::syntax::{Query, Statement, error};
 use sqlparser::ast;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use std::borrow::Cow;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::DEPTH_MAX;
 
 /// The nesting levels that the parser counts for the statement around an expression.
@@ -52,7 +52,7 @@ impl TokenCursor<'_> {
         if depth > SUBQUERY_DEPTH_MAX {
             let why =
                 format!("subqueries are nested more than {SUBQUERY_DEPTH_MAX} deep: use WITH");
-            return Err(error(at, &why));
+            return Err(error(at, &why).with_state(SqlState::StatementTooComplex));
         }
         Ok(query)
     }
@@ -115,7 +115,7 @@ impl Query {
                 let all = parse_query(&format!("SELECT {items} FROM {table_name}"))?;
                 Ok(Cow::Owned(all.rows()?.into_owned()))
             }
-            _ => Err(self.position.annotate(&Error::invalid_arg("expected SELECT"))),
+            _ => Err(self.position.annotate(&Error::sql(SqlState::SyntaxError, "expected SELECT"))),
         }
     }
 

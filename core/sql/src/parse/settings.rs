@@ -6,7 +6,7 @@ use super::statement::Grammar;
 use crate::Postgres;
 use crate::syntax::{Parsed, Statement};
 use sqlparser::tokenizer::Token;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::Scalar;
 
 /// `dialect` is that of its first statement.
@@ -14,7 +14,9 @@ pub fn parse_connection_script(script: &str, dialect: &Postgres) -> Result<Vec<P
     let (mut rest, mut dialect, mut found) = (script.to_owned(), dialect.clone(), Vec::new());
     loop {
         let mut t = TokenCursor::in_dialect(&rest, Some(&dialect))?;
-        found.extend(t.statements(Grammar::Connection)?);
+        found.extend(
+            t.statements(Grammar::Connection).map_err(|e| e.or_state(SqlState::SyntaxError))?,
+        );
         let (Some(Parsed { statement: Statement::Set(next), .. }), false) =
             (found.last(), *t.peek() == Token::EOF)
         else {

@@ -4,7 +4,7 @@ use super::cursor::{TokenCursor, is_word, offset};
 use super::pipeline::ends_in_pipeline;
 use crate::syntax::{Kind, Parsed, Show, Statement};
 use sqlparser::tokenizer::Token;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::text::valid_tokens;
 use wellhead_expr::types::nearest;
 
@@ -21,7 +21,7 @@ pub enum Grammar {
 
 /// Parses statements that are separated by semicolons.
 pub fn parse_script(script: &str, grammar: Grammar) -> Result<Vec<Parsed>> {
-    TokenCursor::new(script)?.statements(grammar)
+    TokenCursor::new(script)?.statements(grammar).map_err(|e| e.or_state(SqlState::SyntaxError))
 }
 
 /// Parses the statement of a catalog object. It may be classic, and must then not be planned.
@@ -197,7 +197,7 @@ impl TokenCursor<'_> {
         }
 
         if let Some((word, hint)) = UNSUPPORTED_STATEMENTS.iter().find(|(w, _)| self.at_word(w)) {
-            return Err(self.unexpected(format!("{word} is not supported: {hint}")));
+            return Err(self.unsupported(format!("{word} is not supported: {hint}")));
         }
         let word = self.peek().to_string();
         let near = nearest(&word, &STATEMENTS).map_or_default(|n| format!("; did you mean {n}?"));

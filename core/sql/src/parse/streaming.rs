@@ -246,7 +246,7 @@ impl Pass<'_, '_> {
         if !self.text.at_word_then("MATCH_RECOGNIZE", &Token::LParen) {
             return Ok(());
         }
-        Err(self.text.unexpected(
+        Err(self.text.unsupported(
             "MATCH_RECOGNIZE is not supported: compare consecutive rows with lag() OVER, match two \
              events with a self-join, and longer patterns with process() of the streams API",
         ))
@@ -320,7 +320,7 @@ impl Pass<'_, '_> {
                 || self.outer.iter().chain([&self.level]).any(|l| l.clause != Part::Other)
             {
                 let lengths = if name == "HOP" { "'1 minute', '10 seconds'" } else { "'1 minute'" };
-                return Err(t.unexpected(format!(
+                return Err(t.unsupported(format!(
                     "{name}(...) is not supported here: write SELECT window_start, window_end, \
                      count(*) FROM name GROUP BY {name}({lengths})"
                 )));

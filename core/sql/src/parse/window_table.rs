@@ -98,7 +98,7 @@ impl Pass<'_, '_> {
         let lengths = durations.iter().map(|d| next(t, d).and_then(|()| positive(t, name)));
         let lengths = lengths.collect::<Result<Vec<i64>>>()?;
         if t.accept_token(&Token::Comma) {
-            return Err(t.unexpected(format!("a window offset is not supported: {usage}")));
+            return Err(t.unsupported(format!("a window offset is not supported: {usage}")));
         }
         (0..=usize::from(wrapped)).try_for_each(|_| t.expect_token(&Token::RParen))?;
         let (step_ms, size_ms) = (lengths[0], lengths[lengths.len() - 1]);

@@ -27,7 +27,9 @@ pub use query::{
     SetOperation, SetOperator, Subquery, SubqueryKind, TimeWindow, WINDOW_MS_MAX,
     WINDOWS_PER_ROW_MAX,
 };
-pub use scalars::{arguments, conjunction, conjuncts, is_volatile, reads_clock, rewrite};
+pub use scalars::{
+    arguments, conjunction, conjuncts, is_volatile, is_volatile_call, reads_clock, rewrite,
+};
 
 use crate::Position;
 

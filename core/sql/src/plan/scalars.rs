@@ -38,10 +38,16 @@ pub fn rewrite(e: &mut Expr, replace: &mut dyn FnMut(&Expr) -> Option<Expr>) {
     }
 }
 
-/// Whether it has a call such as `random()`, which gives another value each time.
+/// Whether it is a call such as `random()`, which gives another value each time. Equal calls are
+/// copies of one that was written.
+pub fn is_volatile_call(e: &Expr) -> bool {
+    VOLATILE.iter().any(|name| arguments(e, name).is_some())
+}
+
+/// Whether it has such a call.
 pub fn is_volatile(e: &Expr) -> bool {
     let mut found = false;
-    e.walk(&mut |part| found |= VOLATILE.iter().any(|name| arguments(part, name).is_some()));
+    e.walk(&mut |part| found |= is_volatile_call(part));
     found
 }
 

@@ -43,7 +43,7 @@ pub use subqueries::SUBQUERY;
 
 use crate::Position;
 use crate::plan::{Body, BoundQuery, Columns, Query, Source};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 pub fn continuous(bound: &mut BoundQuery) -> Result<()> {
     let mut rewriter = Rewriter { columns: &mut bound.columns, continuous: true };
@@ -107,5 +107,5 @@ impl Rewriter<'_> {
 }
 
 fn refusal(position: Position, message: &str) -> Error {
-    position.annotate(&Error::invalid_arg(message))
+    position.annotate(&Error::sql(SqlState::FeatureNotSupported, message))
 }

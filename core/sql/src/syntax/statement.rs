@@ -110,6 +110,8 @@ pub enum Statement {
     },
     /// DROP on a connection, which also deletes a topic that its CREATE has made.
     DropWithData {
+        /// It is DROP VIEW without MATERIALIZED, which must delete no rows.
+        is_plain_view: bool,
         kind: Kind,
         name: String,
         if_exists: bool,

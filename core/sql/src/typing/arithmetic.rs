@@ -4,7 +4,7 @@ use super::{Typed, decimals, physical, typed_literal};
 use SqlType::{
     Date, Duration, Float, FractionalDuration, Int, Interval, Json, Null, Time, Timestamp,
 };
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Type;
 use wellhead_expr::calendar::{self, DAY_MS};
 use wellhead_expr::expr::{Expr, Scalar, call, lit};
@@ -181,5 +181,8 @@ pub(super) fn duration(ms: Typed) -> Typed {
 }
 
 fn undefined(operator: &str, a: &Typed, b: &Typed) -> Error {
-    Error::invalid_arg(format!("{operator} cannot be applied to {} and {}", a.ty, b.ty))
+    Error::sql(
+        SqlState::UndefinedFunction,
+        format!("{operator} cannot be applied to {} and {}", a.ty, b.ty),
+    )
 }

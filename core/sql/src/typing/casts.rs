@@ -2,7 +2,7 @@
 
 use super::literals::string;
 use super::{Typed, decimals, literal, physical, postgres};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::calendar::{self, DAY_MS};
 use wellhead_expr::expr::{Expr, Scalar, call, functions, lit};
 use wellhead_expr::logical::{Interval, SqlType, time};
@@ -36,7 +36,10 @@ pub fn cast(value: Typed, to: &SqlType) -> Result<Typed> {
         | (from, Time | Interval | Null | SqlType::Opaque(_))
         | (from @ (Date | Timestamp), Duration)
         | (from @ (Duration | FractionalDuration), Date) => {
-            return Err(Error::invalid_arg(format!("there is no cast from {from} to {to}")));
+            return Err(Error::sql(
+                SqlState::CannotCoerce,
+                format!("there is no cast from {from} to {to}"),
+            ));
         }
         (_, Date) => call("date_trunc", [lit("day"), physical_cast(value, &Type::Timestamp)?]),
         (_, SqlType::Decimal { .. }) => physical_cast(decimals::exact(value), &to.physical())?,
@@ -47,7 +50,9 @@ pub fn cast(value: Typed, to: &SqlType) -> Result<Typed> {
 
 /// `DATE '2024-01-31'` and the like.
 pub fn typed_literal(ty: &SqlType, text: &str) -> Result<Typed> {
-    let not = |what: &str| Error::invalid_arg(format!("'{text}' is not a {what}"));
+    let not = |what: &str| {
+        Error::sql(SqlState::InvalidTextRepresentation, format!("'{text}' is not a {what}"))
+    };
     let expr = match ty {
         SqlType::Timestamp | SqlType::Date => {
             let ms = calendar::parse_lenient(text).ok_or_else(|| not(&ty.to_string()))?;

@@ -4,7 +4,7 @@ use super::arithmetic::{days_as_duration, duration};
 use super::casts::uncounted;
 use super::{Typed, cast, decimals, physical, typed_literal};
 use wellhead_base::error::Cause;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::{Expr, Scalar, call, lit};
 use wellhead_expr::logical::SqlType;
 
@@ -45,7 +45,10 @@ pub fn condition(value: Typed) -> Result<Typed> {
         SqlType::Bool => Ok(value),
         SqlType::Null if matches!(value.expr, Expr::Lit(_)) => Ok(value),
         SqlType::Null | SqlType::Json => cast(value, &SqlType::Bool),
-        ty => Err(Error::invalid_arg(format!("the condition {} is {ty}, not bool", value.expr))),
+        ty => Err(Error::sql(
+            SqlState::DatatypeMismatch,
+            format!("the condition {} is {ty}, not bool", value.expr),
+        )),
     }
 }
 
@@ -133,9 +136,10 @@ fn align(values: Vec<Typed>) -> Result<Vec<Typed>> {
     let convert = |value: Typed| match &value.ty {
         SqlType::Null | SqlType::Json | SqlType::String => cast(value, &to),
         from if *from == to || to == SqlType::Interval && value.is_duration() => cast(value, &to),
-        from => Err(Error::invalid_arg(format!(
-            "{from} and {to} have no type in common; cast one of them"
-        ))),
+        from => Err(Error::sql(
+            SqlState::DatatypeMismatch,
+            format!("{from} and {to} have no type in common; cast one of them"),
+        )),
     };
     values.into_iter().map(convert).collect()
 }

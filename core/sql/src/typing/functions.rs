@@ -6,7 +6,7 @@ use super::{
     Typed, arithmetic, case, cast, coercion, dates, decimals, literal, physical, template,
 };
 use std::ops::RangeInclusive;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::{self, Scalar, functions};
 use wellhead_expr::logical::SqlType;
 
@@ -66,7 +66,10 @@ pub fn call(name: &str, args: Vec<Typed>) -> Result<Typed> {
         }
         let (least, most, given) = (arity.start(), arity.end(), args.len());
         let wanted = if least == most { least.to_string() } else { format!("{least} to {most}") };
-        return Err(Error::invalid_arg(format!("{name} takes {wanted} arguments, not {given}")));
+        return Err(Error::sql(
+            SqlState::UndefinedFunction,
+            format!("{name} takes {wanted} arguments, not {given}"),
+        ));
     }
     let function = functions::find(name)?;
     if !(function.args.0..=function.args.1).contains(&args.len()) {

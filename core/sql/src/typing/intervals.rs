@@ -1,7 +1,7 @@
 //! The INTERVAL expression: a literal, or a product if its value is computed.
 
 use super::{Typed, call, typed_literal};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::{Expr, Scalar};
 use wellhead_expr::logical::SqlType;
 
@@ -17,13 +17,17 @@ pub fn interval(value: Typed, unit: Option<&str>, last_unit: Option<&str>) -> Re
         (Some(text), Some(unit), None) => parse(&format!("{text} {unit}")),
         (Some(text), Some(first), Some(last)) => {
             parse(&with_units(&text, first, last).ok_or_else(|| {
-                Error::invalid_arg(format!("'{text}' is not an interval of {first} TO {last}"))
+                Error::sql(
+                    SqlState::InvalidDatetimeFormat,
+                    format!("'{text}' is not an interval of {first} TO {last}"),
+                )
             })?)
         }
         (None, Some(unit), None) => call("*", vec![value, parse(&format!("1 {unit}"))?]),
-        (None, ..) => {
-            Err(Error::invalid_arg("expected a string after INTERVAL, or a number and one unit"))
-        }
+        (None, ..) => Err(Error::sql(
+            SqlState::SyntaxError,
+            "expected a string after INTERVAL, or a number and one unit",
+        )),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Literals whose spelling gives their type. `casts` has those that name a type.
 
 use super::Typed;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Decimal;
 use wellhead_expr::expr::{Expr, Scalar};
 use wellhead_expr::logical::SqlType;
@@ -34,7 +34,7 @@ pub fn number(text: &str) -> Result<Typed> {
     let long = || Decimal::new(text.parse().ok()?, 0).map(Scalar::Decimal);
     let float = || text.parse().ok().filter(|x: &f64| x.is_finite()).map(Scalar::Float);
     let value = text.parse().ok().map(Scalar::Int).or_else(long).or_else(float);
-    value
-        .map(literal)
-        .ok_or_else(|| Error::invalid_arg(format!("the number {text} is out of range")))
+    value.map(literal).ok_or_else(|| {
+        Error::sql(SqlState::NumericValueOutOfRange, format!("the number {text} is out of range"))
+    })
 }

@@ -2,7 +2,7 @@
 
 use super::literals::{int, string};
 use super::{Typed, call, cast, dates, physical};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::logical::SqlType;
 
 /// The fields and their specifiers. A field precedes those that it starts with.
@@ -67,10 +67,13 @@ pub(super) fn to_char(mut args: Vec<Typed>) -> Result<Typed> {
     let time = dates::as_timestamp(args.remove(0));
     if time.ty.is_numeric() || time.is_interval() {
         let why = format!("to_char formats dates and times, not {}: CAST it to string", time.ty);
-        return Err(Error::invalid_arg(why));
+        return Err(Error::sql(SqlState::UndefinedFunction, why));
     }
     let Some(template) = args[0].text() else {
-        return Err(Error::invalid_arg("the template of to_char must be a string literal"));
+        return Err(Error::sql(
+            SqlState::FeatureNotSupported,
+            "the template of to_char must be a string literal",
+        ));
     };
     let pieces = parse(template)?;
     time.check_copies("to_char", pieces.len())?;
@@ -118,11 +121,14 @@ fn parse(template: &str) -> Result<Vec<Piece>> {
     while !rest.is_empty() {
         let Some((piece, after)) = field(rest).or_else(|| literal_text(rest)) else {
             let known: Vec<_> = FIELDS.iter().map(|(name, _)| *name).collect();
-            return Err(Error::invalid_arg(format!(
-                "the template '{template}' has an unsupported field at '{rest}': use {}, and put \
+            return Err(Error::sql(
+                SqlState::FeatureNotSupported,
+                format!(
+                    "the template '{template}' has an unsupported field at '{rest}': use {}, and put \
                  other letters in double quotes",
-                known.join(" ")
-            )));
+                    known.join(" ")
+                ),
+            ));
         };
         match pieces.last_mut() {
             Some(last) if last.is_plain() && piece.is_plain() => last.pattern += &piece.pattern,

@@ -1,7 +1,7 @@
 //! A physical expression with its logical type, and the forms in which times and intervals are
 //! computed.
 
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Decimal;
 use wellhead_expr::Type;
 use wellhead_expr::expr::{Expr, Scalar, call, lit};
@@ -44,7 +44,7 @@ impl Typed {
         self.expr.walk(&mut |_| nodes += copies - 1);
         if nodes > COPIED_NODES_MAX {
             let why = format!("an argument of {function} is too large: compute it in a subquery");
-            return Err(Error::invalid_arg(why));
+            return Err(Error::sql(SqlState::StatementTooComplex, why));
         }
         Ok(())
     }

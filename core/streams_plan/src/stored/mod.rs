@@ -83,12 +83,14 @@ impl Plan {
         };
         let stream = |n: &NodeId| checked.nodes[checked.of_plan[*n]].shape == Kind::Stream;
         match unspecified.iter().find(|id| self.nodes[**id].inputs.iter().all(stream)) {
-            Some(id) => Err(Error::invalid_arg(format!(
-                "{} (node {id}, join): a stream-stream join needs a time window (within, or \
-                 before and after)",
-                self.nodes[*id].name.as_deref().unwrap_or("-")
-            ))
-            .naming_plan_node(true)),
+            Some(id) => {
+                let why = "a stream-stream join needs a time window (within, or before and after)";
+                Err(Error::invalid_arg(why).in_plan_node(
+                    self.nodes[*id].name.as_deref(),
+                    *id,
+                    "join",
+                ))
+            }
             None => Ok(()),
         }
     }

@@ -8,7 +8,7 @@ use crate::expr::{Expr, PROCTIME, call, case, col, lit};
 use crate::plan::{How, Matches, NodeOp, Plan, TimeAttribute};
 use crate::types::Schema;
 use std::ops::Range;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_sql::plan::{Join, JoinKind, Located, arguments, conjuncts};
 use wellhead_sql::rules::{is_movable, null_safe_operands};
 
@@ -101,7 +101,8 @@ impl JoinPlanner<'_> {
             || (!is_timed && join.on.iter().any(clock::is_followed))
             || self.keys.iter().any(|k| k.null_safe);
         if must_store && is_timed {
-            return Err(Error::invalid_arg(
+            return Err(Error::sql(
+                SqlState::FeatureNotSupported,
                 "WITHIN, a lookup or a global table is not supported in an ASOF or SEMI JOIN: join \
                  a stream or table, with any time bounds in ON",
             ));
@@ -147,7 +148,8 @@ impl JoinPlanner<'_> {
             return Ok(if marks { Matches::Exists } else { Matches::All });
         };
         if !self.residual.is_empty() {
-            return Err(Error::invalid_arg(
+            return Err(Error::sql(
+                SqlState::FeatureNotSupported,
                 "ASOF JOIN is only supported with equalities and one inequality: move further \
                  conditions to WHERE or to a subquery",
             ));
@@ -370,7 +372,8 @@ impl JoinPlanner<'_> {
             if fits(&self.residual) {
                 return Ok(Strategy::Interval { before_ms, after_ms });
             }
-            return Err(Error::invalid_arg(
+            return Err(Error::sql(
+                SqlState::FeatureNotSupported,
                 "WITHIN is not supported without an equality, or in an outer join with further \
                  conditions: write ON ... AND b.time BETWEEN a.time - ... AND a.time + ...",
             ));

@@ -14,7 +14,7 @@ use crate::plan::properties::{time_attribute, window_bound};
 use crate::plan::{
     Emit, Frame, NodeOp, Over, OverFunction, Plan, Rank, RankFunction, TimeAttribute,
 };
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 /// Adds the window functions as fields, and makes `results` read them.
 pub(super) fn plan(
@@ -140,7 +140,8 @@ impl OverPlanner<'_> {
         let strategy = self.strategy(stage)?;
         let revises = strategy == Strategy::Ranked && !self.at.table && stage.limit.is_none();
         if revises && self.cx.target == Some(Kind::Stream) {
-            return Err(Error::invalid_arg(
+            return Err(Error::sql(
+                SqlState::FeatureNotSupported,
                 "this OVER is not supported in a stream, because it revises earlier results: \
                  use a materialized view, order by the event time with a frame that ends at the \
                  current row, bound the rank with QUALIFY, or partition by window_start",

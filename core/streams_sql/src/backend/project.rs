@@ -6,7 +6,7 @@ use super::scope::{Scope, rename, stored_uuid, without_coalesce};
 use super::{Items, Relation, sets};
 use crate::expr::{Expr, Scalar, col};
 use crate::plan::{NodeOp, Plan, RENAMED_KEY};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_sql::plan::{Distinct, Item, Naming, Select, arguments};
 
 /// Computes the result from the resolved select list.
@@ -83,10 +83,14 @@ fn partition_by(
         at.stream_if_finalized(plan)?;
     }
     if !q.windows.is_empty() {
-        return Err(Error::invalid_arg("PARTITION BY after OVER is not supported: use a subquery"));
+        return Err(Error::sql(
+            SqlState::FeatureNotSupported,
+            "PARTITION BY after OVER is not supported: use a subquery",
+        ));
     }
     if at.table || q.group_by.is_some() || q.distinct != Distinct::No {
-        return Err(Error::invalid_arg(
+        return Err(Error::sql(
+            SqlState::FeatureNotSupported,
             "PARTITION BY is not supported for a table, GROUP BY or DISTINCT, whose key identifies \
              each row: GROUP BY the new key",
         ));

@@ -6,7 +6,7 @@ use super::{Context, NO_INPUT, Relation, output, sets, window};
 use crate::expr::Expr;
 use crate::plan::{Emit, NodeOp, Plan, ROW_ID};
 use crate::{Catalog, Kind};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_sql::plan::{
     Body, BoundQuery, Distinct, FromItem, JoinKind, Query, Select, SetOperator, Source,
 };
@@ -54,7 +54,8 @@ fn on_copies(
         && written.query.limit.is_none()
         && !matches!(&written.query.body, Body::Select(s) if matches!(s.distinct, Distinct::On(_)));
     if sorts && !rows.table && !cx.nested && cx.target.is_none() {
-        return Err(written.query.limit_position.annotate(&Error::invalid_arg(
+        return Err(written.query.limit_position.annotate(&Error::sql(
+            SqlState::FeatureNotSupported,
             "ORDER BY is not supported in a continuous query whose result is a stream: add LIMIT \
              for a Top-N, or sort in a query without EMIT",
         )));
@@ -98,7 +99,8 @@ impl<'a> QueryPlanner<'a> {
         if let Some((_, at)) = q.state_ttl_ms
             && !self.plan.nodes[first_node..].iter().any(|n| expires(&n.op))
         {
-            return Err(at.annotate(&Error::invalid_arg(
+            return Err(at.annotate(&Error::sql(
+                SqlState::FeatureNotSupported,
                 "STATE TTL is not supported for this query: it applies to joins without time \
                  bounds, OVER and DISTINCT of a stream; bound an aggregate with a window",
             )));
@@ -108,9 +110,12 @@ impl<'a> QueryPlanner<'a> {
 
     fn select(&mut self, select: &Select, cx: Context) -> Result<Relation> {
         if let Some(join) = select.joins.get(JOINS_MAX) {
-            return Err(join.right.position.annotate(&Error::invalid_arg(format!(
-                "a SELECT can have at most {JOINS_MAX} joins: compute a part with CREATE ... AS"
-            ))));
+            return Err(join.right.position.annotate(&Error::sql(
+                SqlState::StatementTooComplex,
+                format!(
+                    "a SELECT can have at most {JOINS_MAX} joins: compute a part with CREATE ... AS"
+                ),
+            )));
         }
         let has_window = select.group_by.as_ref().is_some_and(|group_by| group_by.window.is_some());
         let combined = cx.combined || !select.joins.is_empty() || select.group_by.is_some();
@@ -136,15 +141,19 @@ impl<'a> QueryPlanner<'a> {
     fn input(&mut self, item: &FromItem, cx: Context, joins_stream: bool) -> Result<Input> {
         self.inputs += 1;
         if self.inputs > INPUTS_MAX {
-            return Err(Error::invalid_arg(format!(
-                "with its subqueries and grouping sets as joins and unions, the query has more \
+            return Err(Error::sql(
+                SqlState::StatementTooComplex,
+                format!(
+                    "with its subqueries and grouping sets as joins and unions, the query has more \
                  than {INPUTS_MAX} inputs: compute a part with CREATE ... AS SELECT"
-            )));
+                ),
+            ));
         }
 
         let mut rows = match &item.source {
             Source::Scan(scan) if scan.as_of.is_some() && !cx.describes => {
-                return Err(Error::invalid_arg(
+                return Err(Error::sql(
+                    SqlState::FeatureNotSupported,
                     "FOR SYSTEM_TIME AS OF a constant is not supported in a continuous query: use \
                      a SELECT without EMIT, or a temporal join, as in FROM orders o JOIN rates FOR \
                      SYSTEM_TIME AS OF o.time r ON ...",
@@ -179,7 +188,8 @@ impl<'a> QueryPlanner<'a> {
         let is_constant =
             matches!(&item.source, Source::Query(q) if matches!(q.body, Body::Values(_)));
         if cx.ttl_ms.is_some() && rows.table && (is_subquery || is_constant) {
-            return Err(Error::invalid_arg(
+            return Err(Error::sql(
+                SqlState::FeatureNotSupported,
                 "STATE TTL is not supported with VALUES or with a subquery whose value changes, \
                  because that value would expire: write TTL on each join",
             ));
@@ -225,7 +235,10 @@ impl<'a> QueryPlanner<'a> {
 }
 
 fn one_off_only(what: &str) -> Error {
-    Error::invalid_arg(format!(
-        "{what} is not supported in a continuous query: use joins, or a query without EMIT"
-    ))
+    Error::sql(
+        SqlState::FeatureNotSupported,
+        format!(
+            "{what} is not supported in a continuous query: use joins, or a SELECT that runs once"
+        ),
+    )
 }

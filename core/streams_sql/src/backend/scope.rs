@@ -13,7 +13,7 @@ use crate::types::Schema;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::ops::Range;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_sql::plan::{ColumnId, Columns, arguments, conjunction, rewrite};
 use wellhead_sql::rules::is_movable;
 
@@ -105,7 +105,10 @@ impl<'a> Scope<'a> {
             if let Some(id) = ColumnId::of(e) {
                 let found = self.computed.iter().find(|(other, _)| *other == id);
                 let missing = || {
-                    Error::invalid_arg(format!("{} is not available here", self.declared[id].name))
+                    Error::sql(
+                        SqlState::UndefinedColumn,
+                        format!("{} is not available here", self.declared[id].name),
+                    )
                 };
                 return Ok(Some(found.ok_or_else(missing)?.1.clone()));
             }
@@ -195,7 +198,10 @@ impl<'a> Scope<'a> {
             Binding::Field(field) => Ok(col(field)),
             Binding::Dropped(step) => {
                 self.demands.borrow_mut().insert(Demand(column, *step));
-                Err(Error::invalid_arg(format!("{stream}.{name} is not available here")))
+                Err(Error::sql(
+                    SqlState::UndefinedColumn,
+                    format!("{stream}.{name} is not available here"),
+                ))
             }
         }
     }

@@ -10,7 +10,7 @@ use super::{Items, Relation, aggregate, clock, join, over, project, source, unne
 use crate::plan::{NodeOp, Plan};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_sql::plan::{ColumnId, Join, Located, Naming, Select, conjunction, conjuncts};
 
 impl Block<'_> {
@@ -125,7 +125,9 @@ impl Block<'_> {
                        retract the earlier row: read it in a query of a stream";
             let item = rest.items.iter().find(|item| clock::is_sampled(&item.expr));
             let position = item.map(|item| item.position).or(rest.filter.map(|e| e.position));
-            return Err(position.unwrap_or(rest.position).annotate(&Error::invalid_arg(why)));
+            return Err(position
+                .unwrap_or(rest.position)
+                .annotate(&Error::sql(SqlState::FeatureNotSupported, why)));
         }
         scope.proctime = Some(at.unused("_proctime"));
         at.push(plan, NodeOp::ProcessingTime { column: scope.proctime.clone() })

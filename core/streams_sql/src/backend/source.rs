@@ -5,7 +5,7 @@ use super::scope::{Binding, Scope, Step};
 use super::{Relation, output};
 use crate::expr::col;
 use crate::plan::{Kind, NodeId, NodeKind, NodeOp, Plan, TimeAttribute};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_sql::plan::FromItem;
 
 /// The metadata that a row loses in a store.
@@ -36,9 +36,12 @@ pub(super) fn enter(
         (added.metadata, added.time_lag_ms) = (true, (name == "_timestamp").then_some(0));
         match scope.drop_or_keep(column, Step::Source, &schema) {
             Some(_) if relation.global => {
-                return Err(Error::invalid_arg(format!(
-                    "{name} is not supported for the global table {alias}: declare it as a TABLE"
-                )));
+                return Err(Error::sql(
+                    SqlState::FeatureNotSupported,
+                    format!(
+                        "{name} is not supported for the global table {alias}: declare it as a TABLE"
+                    ),
+                ));
             }
             Some(_) if of_origin && !has_origin => {
                 return Err(Error::invalid_arg(format!(

@@ -10,7 +10,7 @@ use super::scope::{Scope, Step};
 use super::{Items, Relation};
 use crate::expr::{Expr, call, col, lit};
 use crate::plan::{NodeOp, Plan, Unnest};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_sql::plan::{JoinKind, Select, Source, arguments, conjunction};
 
 pub(super) fn in_from(
@@ -29,7 +29,8 @@ pub(super) fn in_from(
     on.sort_by_key(|e| arguments(e, "=").is_none());
     let (condition, outer) = (conjunction(on), join.kind == JoinKind::Left);
     if join.nearest.is_some() || !(join.kind == JoinKind::Inner || (outer && condition.is_none())) {
-        return Err(Error::invalid_arg(
+        return Err(Error::sql(
+            SqlState::FeatureNotSupported,
             "this kind of join with UNNEST is not supported: write JOIN or LEFT JOIN",
         ));
     }
@@ -101,7 +102,7 @@ pub(super) fn in_select_list(
     let (names, lists): (Vec<String>, Vec<Expr>) = results.unnests.drain(..).unzip();
     if lists.iter().any(|list| names.iter().any(|name| list.columns().contains(name.as_str()))) {
         let why = "unnest() inside unnest() is not supported: use a subquery";
-        return Err(position.annotate(&Error::invalid_arg(why)));
+        return Err(position.annotate(&Error::sql(SqlState::FeatureNotSupported, why)));
     }
     let mut kept = unchanged(at.schema.value_fields());
     if block.select.partition_by.is_none() {

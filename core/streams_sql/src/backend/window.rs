@@ -12,7 +12,7 @@ use crate::Position;
 use crate::expr::{Expr, PROCTIME, call, col};
 use crate::plan::{Emit, NodeOp, Plan, TimeAttribute, Unnest, WINDOW_END, WINDOW_START, Window};
 use crate::types::Type;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_sql::plan::{
     ColumnId, Columns, FromItem, GroupWindow, Select, WindowTable, WindowTableKind, arguments,
 };
@@ -103,10 +103,13 @@ fn use_time(
     match input.window_times.iter().find(|(f, _)| f == field) {
         None => holds(TimeAttribute::Event),
         Some((_, inner)) if fixed && lengths_ms.iter().all(|ms| ms % inner == 0) => Ok(true),
-        Some((_, inner)) => Err(Error::invalid_arg(format!(
-            "a window over windows of {inner} ms is only supported if its size and slide are \
+        Some((_, inner)) => Err(Error::sql(
+            SqlState::FeatureNotSupported,
+            format!(
+                "a window over windows of {inner} ms is only supported if its size and slide are \
              multiples of that"
-        ))),
+            ),
+        )),
     }
 }
 
@@ -158,7 +161,8 @@ pub(super) fn define_bounds(block: &Block<'_>, scope: &mut Scope<'_>) {
 /// Adds the bounds to each row, once for each of its windows.
 fn assign(plan: &mut Plan, input: &mut Relation, function: &WindowTable) -> Result<()> {
     if function.kind == WindowTableKind::Session {
-        return Err(Error::invalid_arg(
+        return Err(Error::sql(
+            SqlState::FeatureNotSupported,
             "SESSION without an aggregation is not supported in a continuous query: GROUP BY its \
              PARTITION BY columns, window_start and window_end",
         ));
@@ -198,7 +202,8 @@ fn add_table_windows(
         return Err(needs_time_column());
     }
     if table.schema.key_fields().iter().any(|key| BOUNDS[..2].contains(&key.name.as_str())) {
-        return Err(Error::invalid_arg(
+        return Err(Error::sql(
+            SqlState::FeatureNotSupported,
             "a window over a table with window bounds in its key is not supported: GROUP BY \
              time_bucket(INTERVAL '1' HOUR, window_start), or window a subquery",
         ));
@@ -336,7 +341,8 @@ fn check_session(
     if same && select.filter.is_none() && select.joins.is_empty() {
         return Ok(());
     }
-    Err(Error::invalid_arg(
+    Err(Error::sql(
+        SqlState::FeatureNotSupported,
         "SESSION with WHERE, JOIN or other groups than its PARTITION BY is not supported in a \
          continuous query: filter and join in a subquery, and pass that to SESSION",
     ))
@@ -370,10 +376,13 @@ fn use_column(
     let field = match (column.time_lag_ms, &column.binding) {
         (Some(0), _) => return Ok(()),
         (Some(_), _) => {
-            return Err(Error::invalid_arg(format!(
-                "a window by the column {written} is not supported after a join of two streams: \
+            return Err(Error::sql(
+                SqlState::FeatureNotSupported,
+                format!(
+                    "a window by the column {written} is not supported after a join of two streams: \
                  omit the column to use the event time of the joined row, the later of the two"
-            )));
+                ),
+            ));
         }
         (None, Binding::Field(field)) => field,
         _ => written,

@@ -4,7 +4,7 @@ use super::scope::{Scope, try_rewrite};
 use crate::expr::{Expr, Scalar, call, col, lit};
 use crate::plan::agg::{Modifiers, aggregate_in};
 use crate::plan::{Agg, Frame, FrameBound, OrderBy, OverFunction, WindowFrame};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_sql::SqlType;
 use wellhead_sql::plan::{self as bound, FrameUnits, Select, WindowFunction};
 use wellhead_sql::typing::{self, Typed};
@@ -210,7 +210,10 @@ fn frame_bound(window: &bound::WindowCall, bound: &bound::FrameBound) -> Result<
             let interval = typing::typed_literal(&SqlType::Interval, text)?;
             Ok(FrameBound::Value(typing::call(operator, vec![time, interval])?.expr))
         }
-        _ => Err(Error::invalid_arg("RANGE with an offset needs exactly one key in ORDER BY")),
+        _ => Err(Error::sql(
+            SqlState::WindowingError,
+            "RANGE with an offset needs exactly one key in ORDER BY",
+        )),
     }
 }
 

@@ -9,7 +9,7 @@ use crate::plan::{Emit, NodeId, NodeOp, Plan, SourceKind};
 use crate::{Format, Schema, Type};
 use crate::{Kind, OneOffQuery};
 use std::sync::Arc;
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_sql::plan::{
     Body, BoundQuery, ColumnId, Distinct, Naming, SortKey, Source, arguments, rewrite,
 };
@@ -153,7 +153,10 @@ impl Catalog {
         let mut operators = plan.nodes.iter().map(|node| &node.op);
         // Its last windows would never close.
         if operators.clone().any(|op| matches!(op, NodeOp::Aggregate(a) if a.emit == Emit::Final)) {
-            return Err(Error::invalid_arg("a window over windows is not supported"));
+            return Err(Error::sql(
+                SqlState::FeatureNotSupported,
+                "a window over windows is not supported",
+            ));
         }
 
         let field = |id: ColumnId| {
@@ -174,6 +177,9 @@ impl Catalog {
             for op in [NodeOp::ToStream, NodeOp::ToTable] {
                 node = plan.push_standard(op, vec![node]);
             }
+        } else if !plan.follows_sql(node) {
+            // A table keeps the row of its null key only for a reader in SQL.
+            node = plan.push_standard(NodeOp::Filter { when: lit(true) }, vec![node]);
         }
         let warnings = bound.warnings.clone();
         Ok(BoundedPlan {

@@ -8,7 +8,7 @@ use super::Catalog;
 use crate::Kind;
 use crate::backend::{self, Context, Relation, clock};
 use crate::plan::Plan;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_sql::plan::BoundQuery;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -60,7 +60,8 @@ impl Catalog {
 
         // Any other error comes first.
         backend::query(&mut plan.clone(), &mut self.clone(), &clock::freeze(bound), cx)?;
-        Err(bound.position.annotate(&Error::invalid_arg(
+        Err(bound.position.annotate(&Error::sql(
+            SqlState::FeatureNotSupported,
             "a materialized view can use the clock only to compare it with a row's value in WHERE, \
              ON or HAVING, outside any window, as in at > now() - interval '1 hour': move other \
              uses to a plain view",

@@ -8,7 +8,7 @@ use crate::options::{OptionReader, with_time_units};
 use crate::plan::{NodeOp, Plan, Sink, Source, SourceKind};
 use crate::types::Field;
 use crate::{Kind, Options, Position};
-use wellhead_base::{Code, Error, Result};
+use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_sql::syntax::{Column, option};
 
 pub(super) fn source(
@@ -131,8 +131,9 @@ fn starts_at_latest(from: Option<&str>) -> Result<bool> {
     match from {
         None | Some("earliest") => Ok(false),
         Some("latest") => Ok(true),
-        Some(other) => Err(Error::invalid_arg(format!(
-            "the option from must be 'earliest' or 'latest', not '{other}'"
-        ))),
+        Some(other) => Err(Error::sql(
+            SqlState::InvalidParameterValue,
+            format!("the option from must be 'earliest' or 'latest', not '{other}'"),
+        )),
     }
 }

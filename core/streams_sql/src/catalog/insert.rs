@@ -13,7 +13,7 @@ use crate::statement::reject_limit;
 use crate::types::{Field, Schema, Type};
 use crate::{Kind, backend};
 use std::sync::Arc;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_sql::SqlType;
 use wellhead_sql::syntax::Query;
 use wellhead_sql::typing::{self, Typed};
@@ -177,10 +177,13 @@ fn assign(
 
         let converts = from.ty.numeric() && f.ty.numeric() && f.ty != Type::Int;
         if from.ty != f.ty && !converts {
-            return Err(Error::invalid_arg(format!(
-                "the column {} of {into} is {}, and the query gives {}",
-                f.name, f.ty, from.ty
-            )));
+            return Err(Error::sql(
+                SqlState::DatatypeMismatch,
+                format!(
+                    "the column {} of {into} is {}, and the query gives {}",
+                    f.name, f.ty, from.ty
+                ),
+            ));
         }
         let value = col(&from.name);
         columns

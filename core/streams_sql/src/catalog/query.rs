@@ -203,10 +203,7 @@ impl Catalog {
 
 /// Removes the position from an error in a query that the user has not written.
 fn locate(query: &Query, e: Error) -> Error {
-    match wellhead_expr::sql::split_position(&e) {
-        Some((why, _)) if query.annotations.is_generated => Error::new(e.code, why),
-        _ => e,
-    }
+    if query.annotations.is_generated { e.without_position() } else { e }
 }
 
 /// The builders of an application would get a timestamp with microseconds as text. A key stays so,

@@ -9,7 +9,7 @@ use crate::plan::Plan;
 use crate::statement::{reject_limit, view_text};
 use crate::{Kind, Position, Show};
 use std::sync::Arc;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_sql::syntax::Statement;
 
 /// What a statement has added to an empty plan, and its result.
@@ -201,12 +201,19 @@ impl Catalog {
         if (self.objects[at].kind == Kind::Stream) != (kind == Kind::Stream)
             && !self.is_materialized_view(name)
         {
+            if self.definition_of(name).is_some_and(|definition| definition.is_view) {
+                let why = format!("{name} is a view: DROP VIEW {name}");
+                return Err(Error::sql(SqlState::WrongObjectType, why));
+            }
             let is = self.objects[at].kind;
-            return Err(Error::invalid_arg(format!(
-                "{name} is {}: DROP {} {name}",
-                article(is),
-                if is == Kind::Stream { "STREAM" } else { "TABLE" }
-            )));
+            return Err(Error::sql(
+                SqlState::WrongObjectType,
+                format!(
+                    "{name} is {}: DROP {} {name}",
+                    article(is),
+                    if is == Kind::Stream { "STREAM" } else { "TABLE" }
+                ),
+            ));
         }
         self.check_unused(at)?;
         self.check_no_view_reads(&self.objects[at].entry.name)?;
@@ -219,10 +226,10 @@ impl Catalog {
         if e.node.is_none() {
             Ok(())
         } else {
-            Err(Error::invalid_arg(format!(
-                "{} is in use: queries of this application read or write it",
-                e.name
-            )))
+            Err(Error::sql(
+                SqlState::DependentObjectsStillExist,
+                format!("{} is in use: queries of this application read or write it", e.name),
+            ))
         }
     }
     /// CREATE OR REPLACE. The old entry is restored if the new statement fails.
@@ -245,9 +252,10 @@ impl Catalog {
 }
 
 fn connection_only(what: &str) -> Error {
-    Error::invalid_arg(format!(
-        "{what} is only supported on a connection, and not in an application"
-    ))
+    Error::sql(
+        SqlState::FeatureNotSupported,
+        format!("{what} is only supported on a connection, and not in an application"),
+    )
 }
 
 pub(super) fn article(kind: Kind) -> &'static str {

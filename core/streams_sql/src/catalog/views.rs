@@ -7,7 +7,7 @@ use crate::plan::Plan;
 use crate::statement::{inputs, names_in, reject_limit, select_all};
 use crate::types::Schema;
 use std::collections::BTreeSet;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_sql::parse::parse_constraints;
 use wellhead_sql::parse_definition;
 use wellhead_sql::syntax::Statement;
@@ -99,7 +99,8 @@ impl Catalog {
             let (q, name) = (parse_definition(text)?, &o.entry.name);
             reject_limit(&q)?;
             if !o.is_view() && o.kind == Kind::GlobalTable {
-                return Err(Error::invalid_arg(
+                return Err(Error::sql(
+                    SqlState::FeatureNotSupported,
                     "computed columns are not supported in a global table",
                 ));
             }
@@ -125,9 +126,10 @@ impl Catalog {
         let reads = |input: &String| self.name_of(input) == Some(name);
         match self.objects.iter().find(|o| o.view_inputs().iter().any(reads)).map(|o| &o.entry.name)
         {
-            Some(view) => Err(Error::invalid_arg(format!(
-                "the view {view} reads {name}: DROP VIEW {view} first"
-            ))),
+            Some(view) => Err(Error::sql(
+                SqlState::DependentObjectsStillExist,
+                format!("the view {view} reads {name}: DROP VIEW {view} first"),
+            )),
             None => Ok(()),
         }
     }

@@ -41,7 +41,6 @@ _QUESTION = re.compile(
     r"|PAUSE|RESUME|TERMINATE|SKIP|REPLAY)\s",
     re.I,
 )
-_PLACE = re.compile(r"\(line (\d+), column (\d+)[^)]*\)")
 _UNKNOWN_NAME = re.compile(r"there is no stream or table (\w+)(?![\w./-])")
 #: A text in quotes, or else the `#` that begins a comment. An apostrophe in a word opens nothing.
 _COMMENT = re.compile(r"""(?<!\w)(?:"[^"]*"|'[^']*')|(?<!\S)(#)""")
@@ -253,13 +252,13 @@ def _words(e: BaseException, text: str, variables: Dict[str, Any]) -> str:
     first: Any = e.args[0] if e.args else None
     said = first.str() if isinstance(e, KafkaException) and hasattr(first, "str") else str(e)
     lines = text.splitlines()
-    place, unknown = _PLACE.search(said), _UNKNOWN_NAME.search(said)
+    place, unknown = getattr(e, "position", None), _UNKNOWN_NAME.search(said)
     if unknown and hasattr(variables.get(name := unknown[1]), "__arrow_c_stream__"):
         said = (
             f"{name} is a variable of this notebook, which SQL cannot read. Load it first: "
             f'wellhead.load({name}, "{name}")'
         )
-    at = (int(place[1]) - 1, int(place[2]) - 1) if place else None
+    at = (place[0] - 1, place[1] - 1) if place else None
     if at is None or not 0 <= at[0] < len(lines):
         return said
     return f"{said}\n{lines[at[0]]}\n{' ' * at[1]}^"

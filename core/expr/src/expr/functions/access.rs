@@ -13,7 +13,7 @@ use arrow_array::UInt32Array;
 use arrow_array::cast::AsArray;
 use arrow_schema::SortOptions;
 use std::sync::Arc;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 pub(super) fn path(mut value: TypedNode, steps: &[PathStep]) -> Result<TypedNode> {
     for (i, step) in steps.iter().enumerate() {
@@ -31,7 +31,10 @@ pub(super) fn path(mut value: TypedNode, steps: &[PathStep]) -> Result<TypedNode
             }
             (ty, _) => {
                 let (whole, parent) = (path_text(steps), path_text(&steps[..i]));
-                return Err(Error::invalid_arg(format!("there is no {whole}: {parent} is {ty}")));
+                return Err(Error::sql(
+                    SqlState::UndefinedColumn,
+                    format!("there is no {whole}: {parent} is {ty}"),
+                ));
             }
         };
     }
@@ -56,9 +59,10 @@ fn member(value: TypedNode, members: &[Field], name: &str) -> Result<TypedNode> 
     let Some(index) = names.iter().position(|n| *n == name) else {
         let hint = nearest(name, &names).map_or_default(|n| format!("; did you mean \"{n}\"?"));
         let names = names.join(", ");
-        return Err(Error::invalid_arg(format!(
-            "there is no field \"{name}\" among {names}{hint}"
-        )));
+        return Err(Error::sql(
+            SqlState::UndefinedColumn,
+            format!("there is no field \"{name}\" among {names}{hint}"),
+        ));
     };
     let kernel: Kernel =
         Arc::new(move |args, _| Ok(nested::member(args[0].array().as_struct(), index)));

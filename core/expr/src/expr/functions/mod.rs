@@ -31,7 +31,7 @@ mod urls;
 
 use super::typed::{Args, BoundCall};
 use crate::types::nearest;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 /// A scalar function or operator.
 pub struct Function {
@@ -99,7 +99,7 @@ pub fn find(name: &str) -> Result<&'static Function> {
         let known: Vec<&str> =
             all().flat_map(|f| std::iter::once(f.name).chain(f.aliases.iter().copied())).collect();
         let near = nearest(name, &known).map_or_default(|n| format!("; did you mean {n}?"));
-        Error::invalid_arg(format!("there is no function {name}{near}"))
+        Error::sql(SqlState::UndefinedFunction, format!("there is no function {name}{near}"))
     })
 }
 /// For a non-deterministic function such as `now()`: what a continuous query can use instead.

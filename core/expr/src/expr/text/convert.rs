@@ -8,7 +8,7 @@ use crate::expr::{
 use crate::types::Type;
 use sqlparser::ast;
 use sqlparser::tokenizer::Location;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 /// `CASE x WHEN ...` copies x for each WHEN, which is exponential if x is such a CASE too.
 const CASE_NODES_MAX: usize = 20_000;
@@ -49,7 +49,7 @@ impl<'a> ExprConverter<'a> {
     }
     /// Adds the position of `e` to an error that has none.
     fn locate(&self, e: &ast::Expr, x: Error) -> Error {
-        if x.has_position() { x } else { self.error_at(e, x.message()) }
+        if x.position().is_some() { x } else { self.source.locate(self.start(e), &x) }
     }
 
     fn convert(&self, e: &ast::Expr, depth: usize) -> Result<Expr> {
@@ -57,9 +57,9 @@ impl<'a> ExprConverter<'a> {
             return converted;
         }
         if depth > DEPTH_MAX {
-            return Err(
-                self.error_at(e, format!("the expression is nested more than {DEPTH_MAX} deep"))
-            );
+            return Err(self
+                .error_at(e, format!("the expression is nested more than {DEPTH_MAX} deep"))
+                .with_state(SqlState::StatementTooComplex));
         }
 
         let sub = |e: &ast::Expr| self.convert(e, depth + 1);
@@ -67,7 +67,7 @@ impl<'a> ExprConverter<'a> {
             ast::Expr::Identifier(i) => {
                 self.names
                     .column(&[&i.value], i.span.start)
-                    .map_err(|x| self.error_at(e, x.message()))?
+                    .map_err(|x| self.source.locate(self.start(e), &x))?
                     .1
             }
             ast::Expr::CompoundIdentifier(parts) => self.path(e, parts, &[], depth)?,
@@ -91,7 +91,11 @@ impl<'a> ExprConverter<'a> {
                 (ast::UnaryOperator::Minus, inner) => call("neg", [sub(inner)?]),
                 (ast::UnaryOperator::Plus, inner) => sub(inner)?,
                 (ast::UnaryOperator::Not, inner) => sub(inner)?.not(),
-                _ => return Err(self.error_at(e, format!("the operator {op} is not supported"))),
+                _ => {
+                    return Err(self
+                        .error_at(e, format!("the operator {op} is not supported"))
+                        .with_state(SqlState::FeatureNotSupported));
+                }
             },
             ast::Expr::BinaryOp { left, op, right } => self.binary(e, left, op, right, depth)?,
             ast::Expr::Function(f) => self.function(e, f, depth)?,
@@ -133,7 +137,7 @@ impl<'a> ExprConverter<'a> {
             | ast::Expr::ILike { negated, any: false, expr, pattern, escape_char: Some(by) } => {
                 let name = if matches!(e, ast::Expr::Like { .. }) { "like" } else { "ilike" };
                 let pattern =
-                    like_pattern(pattern, by).map_err(|x| self.error_at(e, x.message()))?;
+                    like_pattern(pattern, by).map_err(|x| self.source.locate(self.start(e), &x))?;
                 negate(*negated, call(name, [sub(expr)?, pattern.into()]))
             }
             ast::Expr::RLike { negated, expr, pattern, .. } => negate(
@@ -154,10 +158,12 @@ impl<'a> ExprConverter<'a> {
                 let mut copied = 0;
                 operand.iter().for_each(|x| x.walk(&mut |_| copied += conditions.len()));
                 if copied > CASE_NODES_MAX {
-                    return Err(self.error_at(
-                        e,
-                        "the operand of this CASE is too large: compute it in a subquery",
-                    ));
+                    return Err(self
+                        .error_at(
+                            e,
+                            "the operand of this CASE is too large: compute it in a subquery",
+                        )
+                        .with_state(SqlState::StatementTooComplex));
                 }
                 let mut when = Vec::new();
                 for c in conditions {
@@ -185,19 +191,22 @@ impl<'a> ExprConverter<'a> {
     fn typed_text(&self, e: &ast::Expr, t: &ast::TypedString) -> Result<Expr> {
         let ty = self.data_type(e, &t.data_type)?;
         let Some(text) = string(&t.value.value) else {
-            return Err(self.error_at(e, "expected a string"));
+            return Err(self.error_at(e, "expected a string").with_state(SqlState::SyntaxError));
         };
         if let Type::Decimal { .. } = ty {
             let d = crate::Decimal::parse(text).ok_or_else(|| {
                 self.error_at(e, format!("'{text}' is not a decimal of at most 38 digits"))
+                    .with_state(SqlState::NumericValueOutOfRange)
             })?;
             return Ok(d.into());
         }
         if ty != Type::Timestamp {
             return Err(self.error_at(e, format!("write CAST('{text}' AS {ty})")));
         }
-        let ms = datetime::parse_millis(text)
-            .ok_or_else(|| self.error_at(e, format!("'{text}' is not a timestamp")))?;
+        let ms = datetime::parse_millis(text).ok_or_else(|| {
+            self.error_at(e, format!("'{text}' is not a timestamp"))
+                .with_state(SqlState::InvalidDatetimeFormat)
+        })?;
         Ok(Expr::Lit(Scalar::Timestamp(ms)))
     }
 
@@ -223,10 +232,12 @@ impl<'a> ExprConverter<'a> {
                     field,
                     ast::CeilFloorKind::DateTimeField(ast::DateTimeField::NoDateTime)
                 ) {
-                    return Err(self.error_at(
-                        e,
-                        format!("{name} takes 1 argument; use date_trunc for timestamps"),
-                    ));
+                    return Err(self
+                        .error_at(
+                            e,
+                            format!("{name} takes 1 argument; use date_trunc for timestamps"),
+                        )
+                        .with_state(SqlState::UndefinedFunction));
                 }
                 call(name, [sub(expr)?])
             }
@@ -284,7 +295,11 @@ impl<'a> ExprConverter<'a> {
                 };
                 ("named_struct", values.iter().enumerate().flat_map(field).collect())
             }
-            _ => return Err(self.error_at(e, unsupported_reason(e))),
+            _ => {
+                return Err(self
+                    .error_at(e, unsupported_reason(e))
+                    .with_state(SqlState::FeatureNotSupported));
+            }
         };
         Ok(call(name, args?))
     }
@@ -349,9 +364,9 @@ impl<'a> ExprConverter<'a> {
                     }
                     Expr::Lit(Scalar::String(s)) => vec![json::PathStep::Key(s)],
                     _ => {
-                        return Err(
-                            self.error_at(right, "expected a string or a number after -> or ->>")
-                        );
+                        return Err(self
+                            .error_at(right, "expected a string or a number after -> or ->>")
+                            .with_state(SqlState::SyntaxError));
                     }
                 };
                 let found = into_json(sub(left)?, steps);
@@ -361,7 +376,11 @@ impl<'a> ExprConverter<'a> {
                     found
                 });
             }
-            _ => return Err(self.error_at(e, format!("the operator {op} is not supported"))),
+            _ => {
+                return Err(self
+                    .error_at(e, format!("the operator {op} is not supported"))
+                    .with_state(SqlState::FeatureNotSupported));
+            }
         };
 
         // Months have no fixed length, so they need calendar arithmetic.
@@ -415,7 +434,7 @@ impl<'a> ExprConverter<'a> {
         }
         let at = parts.first().map_or(self.from, |i| i.span.start);
         let (used, column) =
-            self.names.column(&names, at).map_err(|x| self.source.error(at, x.message()))?;
+            self.names.column(&names, at).map_err(|x| self.source.locate(at, &x))?;
         let steps: Vec<json::PathStep> =
             names[used..].iter().map(|n| json::PathStep::Key((*n).to_owned())).collect();
         let column = if steps.is_empty() { column } else { into_json(column, steps) };
@@ -452,13 +471,14 @@ impl<'a> ExprConverter<'a> {
                     }
                 },
                 ast::AccessExpr::Dot(e) => {
-                    return Err(self.error_at(e, "expected a name after the dot"));
+                    return Err(self
+                        .error_at(e, "expected a name after the dot")
+                        .with_state(SqlState::SyntaxError));
                 }
                 ast::AccessExpr::Subscript(s) => {
-                    return Err(self.error_at(
-                        e,
-                        format!("the slice [{s}] is not supported: use array_slice"),
-                    ));
+                    return Err(self
+                        .error_at(e, format!("the slice [{s}] is not supported: use array_slice"))
+                        .with_state(SqlState::FeatureNotSupported));
                 }
             };
             base = into_json(base, vec![step]);
@@ -474,13 +494,16 @@ impl<'a> ExprConverter<'a> {
             ast::Value::HexStringLiteral(h) => {
                 let no = |_| {
                     self.error_at(e, format!("X'{h}' is not an even number of hexadecimal digits"))
+                        .with_state(SqlState::SyntaxError)
                 };
                 data_encoding::HEXLOWER_PERMISSIVE.decode(h.as_bytes()).map_err(no)?.into()
             }
             other => match string(other) {
                 Some(s) => s.into(),
                 None => {
-                    return Err(self.error_at(e, format!("the literal {other} is not supported")));
+                    return Err(self
+                        .error_at(e, format!("the literal {other} is not supported"))
+                        .with_state(SqlState::FeatureNotSupported));
                 }
             },
         })
@@ -492,7 +515,9 @@ impl<'a> ExprConverter<'a> {
         }
         match text.parse::<f64>() {
             Ok(x) if x.is_finite() => Ok(x.into()),
-            _ => Err(self.error_at(e, format!("the number {text} is out of range"))),
+            _ => Err(self
+                .error_at(e, format!("the number {text} is out of range"))
+                .with_state(SqlState::NumericValueOutOfRange)),
         }
     }
     fn interval(&self, e: &ast::Expr, i: &ast::Interval) -> Result<Expr> {
@@ -514,21 +539,30 @@ impl<'a> ExprConverter<'a> {
             ast::Expr::Value(v) => match &v.value {
                 ast::Value::Number(n, _) => n.clone(),
                 other => string(other)
-                    .ok_or_else(|| self.error_at(e, "expected a string after INTERVAL"))?
+                    .ok_or_else(|| {
+                        self.error_at(e, "expected a string after INTERVAL")
+                            .with_state(SqlState::SyntaxError)
+                    })?
                     .to_owned(),
             },
-            _ => return Err(self.error_at(e, "expected a string after INTERVAL")),
+            _ => {
+                return Err(self
+                    .error_at(e, "expected a string after INTERVAL")
+                    .with_state(SqlState::SyntaxError));
+            }
         };
         let text = i.leading_field.as_ref().map_or(text.clone(), |f| format!("{text} {f}"));
-        datetime::parse_interval(&text, calendar).map_err(|x| self.error_at(e, x.message()))
+        datetime::parse_interval(&text, calendar).map_err(|x| self.source.locate(self.start(e), &x))
     }
     fn data_type(&self, e: &ast::Expr, t: &ast::DataType) -> Result<Type> {
-        type_of(t).map_err(|x| self.error_at(e, x.message()))
+        type_of(t).map_err(|x| self.source.locate(self.start(e), &x))
     }
 
     fn function(&self, e: &ast::Expr, f: &ast::Function, depth: usize) -> Result<Expr> {
         let [ast::ObjectNamePart::Identifier(name)] = f.name.0.as_slice() else {
-            return Err(self.error_at(e, format!("there is no function {}", f.name)));
+            return Err(self
+                .error_at(e, format!("there is no function {}", f.name))
+                .with_state(SqlState::UndefinedFunction));
         };
         if let Some(found) = self.names.function(self, &name.value, f) {
             return found.map_err(|x| self.locate(e, x));
@@ -538,26 +572,30 @@ impl<'a> ExprConverter<'a> {
         }
 
         if let Some(instead) = functions::deterministic_alternative(&name.value) {
-            return Err(self.error_at(
-                e,
-                format!(
-                    "{} is only supported in one-off queries, because reprocessing a row \
+            return Err(self
+                .error_at(
+                    e,
+                    format!(
+                        "{} is only supported in one-off queries, because reprocessing a row \
                      would give a different result; {instead}",
-                    f.name
-                ),
-            ));
+                        f.name
+                    ),
+                )
+                .with_state(SqlState::FeatureNotSupported));
         }
         if f.over.is_some()
             || f.filter.is_some()
             || !f.within_group.is_empty()
             || f.null_treatment.is_some()
         {
-            return Err(self.error_at(
-                e,
-                format!(
-                    "{name} does not support OVER, FILTER, WITHIN GROUP or null treatment here"
-                ),
-            ));
+            return Err(self
+                .error_at(
+                    e,
+                    format!(
+                        "{name} does not support OVER, FILTER, WITHIN GROUP or null treatment here"
+                    ),
+                )
+                .with_state(SqlState::FeatureNotSupported));
         }
 
         let args = self.args(e, f)?;
@@ -601,7 +639,7 @@ impl<'a> ExprConverter<'a> {
             ("to_hex", 1) if self.is_builders => spellings::TO_HEX,
             _ => name,
         };
-        let f = functions::find(name).map_err(|x| self.error_at(e, x.message()))?;
+        let f = functions::find(name).map_err(|x| self.source.locate(self.start(e), &x))?;
         Ok(call(f.name, args))
     }
 }
@@ -672,24 +710,27 @@ pub fn like_pattern(pattern: &ast::Expr, by: &ast::Expr) -> Result<String> {
         if let ast::Expr::Value(v) = e { string(&v.value).map(str::to_owned) } else { None }
     };
     let (Some(pattern), Some(by)) = (constant(pattern), constant(by)) else {
-        return Err(Error::invalid_arg(
+        return Err(Error::sql(
+            SqlState::FeatureNotSupported,
             "LIKE with ESCAPE needs a constant string as its pattern and as its escape",
         ));
     };
     let mut letters = by.chars();
     let (escape, None) = (letters.next(), letters.next()) else {
-        return Err(Error::invalid_arg(format!(
-            "'{by}' is not a valid LIKE escape: use one character, or none"
-        )));
+        return Err(Error::sql(
+            SqlState::InvalidEscapeSequence,
+            format!("'{by}' is not a valid LIKE escape: use one character, or none"),
+        ));
     };
     let mut out = String::with_capacity(pattern.len() + 4);
     let mut rest = pattern.chars();
     while let Some(c) = rest.next() {
         if Some(c) == escape {
             let Some(next) = rest.next() else {
-                return Err(Error::invalid_arg(format!(
-                    "the LIKE pattern '{pattern}' ends with its escape character"
-                )));
+                return Err(Error::sql(
+                    SqlState::InvalidEscapeSequence,
+                    format!("the LIKE pattern '{pattern}' ends with its escape character"),
+                ));
             };
             out.extend(['\\', next]);
         } else if c == '\\' {

@@ -2,10 +2,11 @@
 //! of any expression.
 
 use super::{DEPTH_MAX, tokenize};
+use crate::sql::Position;
 use sqlparser::ast::{self, Expr as E};
 use sqlparser::parser::ParserError;
 use sqlparser::tokenizer::{Location, Token};
-use wellhead_base::Error;
+use wellhead_base::{Error, SqlState};
 
 #[derive(Clone, Copy)]
 pub struct SourceText<'a>(pub &'a str);
@@ -23,25 +24,36 @@ impl SourceText<'_> {
         } else {
             format!("at \"{}\"", excerpt(&from))
         };
-        Error::invalid_arg(format!("{what} (line {}, column {}, {near})", at.line, at.column))
-            .into_positioned()
+        Error::invalid_arg(what.to_string()).at_position(at.line, at.column, &format!(", {near}"))
     }
+
+    /// Adds a position to the message of another error, and keeps its SQLSTATE.
+    pub fn locate(&self, at: Location, e: &Error) -> Error {
+        self.error(at, e.message()).with_state(e.sql_state())
+    }
+
+    /// A syntax error at the end of the text.
+    pub fn error_at_end(&self, what: impl std::fmt::Display) -> Error {
+        let Position { line, column } = Position::START.after(self.0);
+        let mut e = Error::sql(SqlState::SyntaxError, format!("{what} (at the end)"));
+        e.sql_details_mut().position = Some((line, column));
+        e
+    }
+
     /// Converts a sqlparser error. `stopped` is used if it has no position.
     pub fn parser(&self, e: ParserError, stopped: Location) -> Error {
         match e {
             ParserError::TokenizerError(m) | ParserError::ParserError(m) => {
                 match split_location(&m) {
-                    Some((what, at)) => self.error(at, what),
+                    Some((what, at)) => self.error(at, what).with_state(SqlState::SyntaxError),
                     // sqlparser reports no position at the end of the input.
-                    None if m.ends_with("found: EOF") => {
-                        Error::invalid_arg(format!("{m} (at the end)")).into_positioned()
-                    }
-                    None => self.error(stopped, m),
+                    None if m.ends_with("found: EOF") => self.error_at_end(m),
+                    None => self.error(stopped, m).with_state(SqlState::SyntaxError),
                 }
             }
-            ParserError::RecursionLimitExceeded => {
-                self.error(stopped, format!("the expression is nested more than {DEPTH_MAX} deep"))
-            }
+            ParserError::RecursionLimitExceeded => self
+                .error(stopped, format!("the expression is nested more than {DEPTH_MAX} deep"))
+                .with_state(SqlState::StatementTooComplex),
         }
     }
 

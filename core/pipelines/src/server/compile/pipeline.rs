@@ -8,7 +8,7 @@ use super::{Compiled, Compiler, QUERY_OPTIONS, parse_backfill, parse_max_ahead, 
 use crate::catalog::{Job, Member, Object, Pipeline};
 use crate::server::{dead_letters, drops, shadowing};
 use std::collections::{BTreeMap, BTreeSet};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_sql::syntax::{CreatePipeline, Parsed, Statement};
 use wellhead_streams::plan::{Plan, Source};
 use wellhead_streams::sql::Options;
@@ -22,7 +22,7 @@ impl Compiler<'_> {
         if let Some(other) = self.session.catalog.named(&name).filter(|o| o.pipeline.is_none()) {
             shadowing::check_use(self.session.node, self.session.caller, other)?;
             let why = format!("the {} {name} already exists: use another name", other.kind());
-            return Err(Error::invalid_arg(why));
+            return Err(Error::sql(SqlState::DuplicateTable, why));
         }
         let Some(mut object) = self.object(&name, replace, if_not_exists)? else {
             return Ok(Compiled::Exists(name));
@@ -130,10 +130,13 @@ impl Compiler<'_> {
             let (kind, removal) = (other.kind(), drops::removal(&self.session.catalog, other));
             let why =
                 format!("the {kind} {name} already exists: {removal} first, or use another name");
-            return Err(Error::invalid_arg(why));
+            return Err(Error::sql(SqlState::DuplicateTable, why));
         } else if name.eq_ignore_ascii_case(&pipeline.name) || self.catalog.name_of(name).is_some()
         {
-            return Err(Error::invalid_arg(format!("the pipeline already has the name {name}")));
+            return Err(Error::sql(
+                SqlState::DuplicateTable,
+                format!("the pipeline already has the name {name}"),
+            ));
         }
         *name = self.new_object(stored.map_or(name, |old| &old.name))?.name;
         Ok(name.clone())
@@ -180,7 +183,7 @@ impl Compiler<'_> {
                     "{} uses {name}: keep its statement until that is edited, or {removal} first",
                     user.name
                 );
-                return Err(Error::invalid_arg(why));
+                return Err(Error::sql(SqlState::DependentObjectsStillExist, why));
             }
         }
         Ok(())
@@ -197,7 +200,10 @@ fn check_member_options(with: &Options) -> Result<()> {
             let why = format!("the option {option} belongs after the name of the pipeline");
             return Err(Error::invalid_arg(why));
         } else if option == "partitions" && matches!(value, Scalar::Int(..1)) {
-            return Err(Error::invalid_arg("the option partitions must be at least 1"));
+            return Err(Error::sql(
+                SqlState::InvalidParameterValue,
+                "the option partitions must be at least 1",
+            ));
         }
     }
     Ok(())

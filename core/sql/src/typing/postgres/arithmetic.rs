@@ -9,7 +9,7 @@ use super::time::is_temporal;
 use super::types::WHOLE_NUMERIC;
 use super::{constant_int, kernel, null};
 use crate::Postgres;
-use wellhead_base::Result;
+use wellhead_base::{Result, SqlState};
 use wellhead_expr::decimal::DIGITS_MAX;
 use wellhead_expr::expr::{call, lit};
 use wellhead_expr::logical::SqlType;
@@ -129,9 +129,10 @@ fn with_scale(function: &str, args: Vec<Typed>) -> Result<Typed> {
 fn number_text(_: &Postgres, mut args: Vec<Typed>) -> Result<Typed> {
     let (number, template) = (args.remove(0), args.remove(0).expr);
     if super::evaluate(&call("_pg_to_char", [lit("0"), template.clone()])) == Some(None) {
-        return Err(wellhead_base::Error::invalid_arg(format!(
-            "the template {template} is not supported: use FM, 9, 0, a comma and a point"
-        )));
+        return Err(wellhead_base::Error::sql(
+            SqlState::FeatureNotSupported,
+            format!("the template {template} is not supported: use FM, 9, 0, a comma and a point"),
+        ));
     }
     let text = engine::cast(number, &SqlType::String)?.expr;
     Ok(kernel("_pg_to_char", [text, template], SqlType::String))

@@ -7,7 +7,7 @@ use super::functions::Definition;
 use super::functions::Parameter::{Any, Array, Int, Text};
 use super::{constant_int, each, kernel, list_of, mismatch};
 use crate::Postgres;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::{Expr, call, lit};
 use wellhead_expr::logical::SqlType;
 
@@ -58,7 +58,10 @@ fn pair(mut args: Vec<Typed>) -> [Typed; 2] {
 /// An empty array has no dimensions, and so no length.
 fn length(mut args: Vec<Typed>) -> Result<Typed> {
     if constant_int(&args.remove(1).expr) != Some(1) {
-        return Err(Error::invalid_arg("the dimension of an array must be the constant 1"));
+        return Err(Error::sql(
+            SqlState::FeatureNotSupported,
+            "the dimension of an array must be the constant 1",
+        ));
     }
     physical::call("nullif", vec![physical::call("array_length", args)?, int(0)])
 }

@@ -6,7 +6,7 @@ use super::types::{Modifier, WHOLE_NUMERIC};
 use super::{Target, each, evaluate, kernel, list_of, null, type_name};
 use crate::Postgres;
 use SqlType::{Bool, Bytes, Date, Float, Int, Json, List, Null, PgInterval, PgUuid, Time};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Decimal;
 use wellhead_expr::expr::{Expr, Scalar, call, lit};
 use wellhead_expr::logical::SqlType;
@@ -142,7 +142,10 @@ impl Postgres {
                     .any(|ty| is_timestamp(ty) || matches!(ty, PgInterval | PgUuid)) =>
             {
                 let (from, to) = (type_name(from), type_name(to));
-                Err(Error::invalid_arg(format!("there is no cast from {from} to {to}")))
+                Err(Error::sql(
+                    SqlState::CannotCoerce,
+                    format!("there is no cast from {from} to {to}"),
+                ))
             }
             _ => Ok(Typed::new(
                 engine::physical::node(vec![value], &|mut args| {
@@ -166,7 +169,8 @@ impl Postgres {
             Time => Typed::of_micros(call("_pg_parse_time", [e])),
             PgInterval => time::of_packed(call("_pg_interval", [e])),
             List(of) if matches!(**of, List(_)) => {
-                return Err(Error::invalid_arg(
+                return Err(Error::sql(
+                    SqlState::FeatureNotSupported,
                     "write an array of arrays as ARRAY[ARRAY[...], ...]",
                 ));
             }
@@ -191,7 +195,9 @@ impl Postgres {
         };
         match evaluate(&probe) {
             Some(None) => {
-                Err(Error::invalid_arg(format!("'{written}' is not a valid {}", type_name(to))))
+                let name = type_name(to);
+                let state = wellhead_expr::expr::invalid_text_state(&name, &written);
+                Err(Error::sql(state, format!("'{written}' is not a valid {name}")))
             }
             Some(Some(Scalar::Int(ms))) if is_time => {
                 Ok(Typed::new(lit(Scalar::Timestamp(ms)), to.clone()))
@@ -252,5 +258,8 @@ impl Postgres {
 
 fn no_text(value: &Typed) -> Error {
     let ty = type_name(&value.ty);
-    Error::invalid_arg(format!("the text of a value of type {ty} is not supported: use to_jsonb"))
+    Error::sql(
+        SqlState::FeatureNotSupported,
+        format!("the text of a value of type {ty} is not supported: use to_jsonb"),
+    )
 }

@@ -7,7 +7,7 @@ use crate::Postgres;
 use SqlType::{
     Date, Float, Int, Json, List, Null, PgInterval, PgTimestamp, PgTimestampTz, PgUuid, Timestamp,
 };
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::{Expr, Scalar, call};
 use wellhead_expr::logical::SqlType;
 
@@ -67,7 +67,7 @@ impl Postgres {
                     let other = typed.iter().find(|ty| ty != &time).unwrap_or(first);
                     let (a, b) = (type_name(time), type_name(other));
                     let why = format!("{a} and {b} have no type in common: cast one of them");
-                    return Err(Error::invalid_arg(why));
+                    return Err(Error::sql(SqlState::DatatypeMismatch, why));
                 }
                 None => return Ok(values),
             },
@@ -142,7 +142,9 @@ impl Postgres {
 /// Reads a string literal that stands beside a number.
 pub(super) fn read_number(value: Typed) -> Result<Typed> {
     let Some(text) = value.text() else { return Ok(value) };
-    number(text.trim()).map_err(|_| Error::invalid_arg(format!("'{text}' is not a number")))
+    number(text.trim()).map_err(|_| {
+        Error::sql(SqlState::InvalidTextRepresentation, format!("'{text}' is not a number"))
+    })
 }
 
 fn is_json(text: &str) -> bool {

@@ -7,7 +7,7 @@ use super::time::{from_engine, of_micros, to_engine};
 use super::types::WHOLE_NUMERIC;
 use super::{arithmetic, arrays, each, json, list_of, strings, time_functions, type_name};
 use crate::Postgres;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::{Expr, functions, lambda};
 use wellhead_expr::logical::SqlType;
 
@@ -205,12 +205,19 @@ pub fn is_function(name: &str) -> bool {
 
 fn no_signature(name: &str, args: &[Typed]) -> Error {
     let types: Vec<_> = args.iter().map(|arg| type_name(&arg.ty)).collect();
-    Error::invalid_arg(match &types[..] {
-        [a, b] if !name.contains(char::is_alphabetic) => {
-            format!("there is no operator {a} {name} {b}")
-        }
-        _ => format!("there is no function {}({})", name.trim_start_matches('_'), types.join(", ")),
-    })
+    Error::sql(
+        SqlState::UndefinedFunction,
+        match &types[..] {
+            [a, b] if !name.contains(char::is_alphabetic) => {
+                format!("there is no operator {a} {name} {b}")
+            }
+            _ => format!(
+                "there is no function {}({})",
+                name.trim_start_matches('_'),
+                types.join(", ")
+            ),
+        },
+    )
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use super::functions::Parameter::{Any, Bool, Int, Json, More, Text, Texts};
 use super::time::is_timestamp;
 use super::{each, kernel, list_of};
 use crate::Postgres;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::{Expr, call, lit};
 use wellhead_expr::logical::SqlType;
 
@@ -54,7 +54,10 @@ pub(super) const DEFINITIONS: &[Definition] = &[
     }),
     (&["jsonb_build_object"], &[More], |pg, a| {
         if a.len() % 2 == 1 {
-            return Err(Error::invalid_arg("an object needs a value for each key"));
+            return Err(Error::sql(
+                SqlState::InvalidParameterValue,
+                "an object needs a value for each key",
+            ));
         }
         Ok(kernel("_pg_json_object", [json_list(pg, a)?], JSON))
     }),

@@ -25,7 +25,7 @@ pub use types::{Modifier, Target, number, type_name};
 use super::{Typed, physical};
 use arrow_array::Array;
 use arrow_array::cast::AsArray;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Schema;
 use wellhead_expr::expr::{Bound, Expr, Scalar, call, lambda, lit};
 use wellhead_expr::logical::SqlType;
@@ -58,7 +58,10 @@ fn each(list: Typed, convert: &dyn Fn(Typed) -> Result<Typed>) -> Result<Typed> 
 
 fn mismatch(value: &Typed, wanted: &str) -> Error {
     let found = type_name(&value.ty);
-    Error::invalid_arg(format!("expected {wanted}, but this value is {found}: add a cast"))
+    Error::sql(
+        SqlState::DatatypeMismatch,
+        format!("expected {wanted}, but this value is {found}: add a cast"),
+    )
 }
 
 /// The value of a constant. Inside, None is null.

@@ -6,7 +6,7 @@ use super::functions::Definition;
 use super::functions::Parameter::{Any, Bytes, Int, More, Text};
 use super::{each, evaluate, kernel, list_of};
 use crate::Postgres;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::{Expr, call, lit};
 use wellhead_expr::logical::SqlType;
 
@@ -103,7 +103,8 @@ fn translated(mut args: Vec<Typed>, flags: &str) -> Result<Vec<Typed>> {
     args[1].expr = call("_pg_pattern", [written.clone(), flags.clone()]);
     let is_given = |e: &Expr| evaluate(e).is_some_and(|value| value.is_some());
     if is_given(&written) && is_given(&flags) && !is_given(&args[1].expr) {
-        return Err(Error::invalid_arg(
+        return Err(Error::sql(
+            SqlState::InvalidRegularExpression,
             "the regular expression is invalid, or has a back reference, a lookaround or a flag \
              other than g, i, n and s",
         ));
@@ -145,13 +146,15 @@ fn replace(mut args: Vec<Typed>) -> Result<Typed> {
 fn by_encoding(mut args: Vec<Typed>, functions: [&str; 2]) -> Result<Typed> {
     let name = args.remove(1).text().map(str::to_ascii_lowercase);
     let at = ["hex", "base64"].iter().position(|known| name.as_deref() == Some(known));
-    let at = at.ok_or_else(|| Error::invalid_arg("the encoding must be 'hex' or 'base64'"))?;
+    let at = at.ok_or_else(|| {
+        Error::sql(SqlState::InvalidParameterValue, "the encoding must be 'hex' or 'base64'")
+    })?;
     physical::call(functions[at], args)
 }
 
 fn recode(mut args: Vec<Typed>, to: &SqlType) -> Result<Typed> {
     if !args[1].text().is_some_and(|name| name.replace('-', "").eq_ignore_ascii_case("utf8")) {
-        return Err(Error::invalid_arg("the encoding must be 'UTF8'"));
+        return Err(Error::sql(SqlState::InvalidParameterValue, "the encoding must be 'UTF8'"));
     }
     engine::cast(args.remove(0), to)
 }

@@ -6,7 +6,7 @@ use super::{constant_int, evaluate, kernel, null, type_name};
 use crate::Postgres;
 use crate::plan::arguments;
 use SqlType::{Date, Float, Int, PgInterval, PgTimestamp, PgTimestampTz, Time, Timestamp};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Type;
 use wellhead_expr::expr::{Expr, Scalar, call, lit};
 use wellhead_expr::logical::SqlType;
@@ -181,7 +181,10 @@ impl Postgres {
             }
             _ => {
                 let (a, b) = (type_name(&a.ty), type_name(&b.ty));
-                return Err(Error::invalid_arg(format!("there is no operator {a} {operator} {b}")));
+                return Err(Error::sql(
+                    SqlState::UndefinedFunction,
+                    format!("there is no operator {a} {operator} {b}"),
+                ));
             }
         })
     }

@@ -10,7 +10,7 @@ use super::types::WHOLE_NUMERIC;
 use super::{evaluate, kernel, list_of, type_name};
 use crate::Postgres;
 use SqlType::{PgTimestamp, PgTimestampTz};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Decimal;
 use wellhead_expr::expr::{Expr, Scalar, call, lit};
 use wellhead_expr::logical::SqlType;
@@ -86,15 +86,20 @@ pub(super) const DEFINITIONS: &[Definition] = &[
 ];
 
 fn unit(written: &Typed) -> Result<&'static str> {
-    let text = written.text().ok_or_else(|| Error::invalid_arg("the unit must be a constant"))?;
-    timestamp::unit(text).ok_or_else(|| Error::invalid_arg(format!("there is no unit '{text}'")))
+    let text = written
+        .text()
+        .ok_or_else(|| Error::sql(SqlState::FeatureNotSupported, "the unit must be a constant"))?;
+    timestamp::unit(text).ok_or_else(|| {
+        Error::sql(SqlState::InvalidParameterValue, format!("there is no unit '{text}'"))
+    })
 }
 
 fn checked_zone(zone: Typed) -> Result<Expr> {
     match zone.text().filter(|name| Zone::parse(name).is_none()) {
-        Some(name) => Err(Error::invalid_arg(format!(
-            "'{name}' is not a known time zone: use a name such as 'Europe/Oslo'"
-        ))),
+        Some(name) => Err(Error::sql(
+            SqlState::InvalidParameterValue,
+            format!("'{name}' is not a known time zone: use a name such as 'Europe/Oslo'"),
+        )),
         None => Ok(zone.expr),
     }
 }

@@ -3,7 +3,7 @@
 use super::super::{Typed, literal};
 use super::list_of;
 use sqlparser::ast::{self, ArrayElemTypeDef};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Decimal;
 use wellhead_expr::decimal::DIGITS_MAX;
 use wellhead_expr::expr::Scalar;
@@ -53,7 +53,10 @@ impl Target {
         let precision =
             size.filter(|digits| *digits < 6).map_or(Modifier::None, Modifier::Precision);
         let refuse = |advice: &str| {
-            Err(Error::invalid_arg(format!("the type {text} is not supported: use {advice}")))
+            Err(Error::sql(
+                SqlState::FeatureNotSupported,
+                format!("the type {text} is not supported: use {advice}"),
+            ))
         };
 
         let (ty, modifier) = match words[..] {

@@ -58,8 +58,9 @@ pub(super) const TABLE: &[Function] = &[
     })),
 ];
 
+/// It takes a number that tells its calls apart, which its kernel does not get.
 const fn volatile(function: Function) -> Function {
-    Function { deterministic: false, ..function }
+    Function { deterministic: false, args: (1, 1), ..function }
 }
 
 /// Floats from 0 to below 1. Each batch has its own seed.
