@@ -1,4 +1,4 @@
-"""Draws expressions over the table `t` of dialect/tables.sql, which PostgreSQL can type."""
+"""Draws expressions over the table `t` of tests/slt/tables.slt, which PostgreSQL can type."""
 
 import random
 import re

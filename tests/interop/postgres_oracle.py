@@ -1,17 +1,14 @@
 """Runs a statement in PostgreSQL and through a connection, and compares the outcomes."""
 
 import math
-import re
 from datetime import datetime
 from decimal import Decimal
-from pathlib import Path
 from typing import Any, NamedTuple
 
 import psycopg
+import slt
 
 from wellhead import dbapi
-
-SCRIPTS = Path(__file__).parent / "dialect"
 
 
 class Outcome(NamedTuple):
@@ -22,8 +19,7 @@ class Outcome(NamedTuple):
 
 
 def statements(file: str) -> list[str]:
-    text = re.sub(r"(?m)^--.*$", "", (SCRIPTS / file).read_text())
-    return [" ".join(part.split("\n")).strip() for part in text.split(";\n") if part.strip()]
+    return [record.sql for record in slt.read(file)]
 
 
 def run(connection: Any, statement: str) -> Outcome:
@@ -33,16 +29,14 @@ def run(connection: Any, statement: str) -> Outcome:
         return Outcome(error=e)
     except (psycopg.NotSupportedError, psycopg.InternalError) as e:
         return Outcome(error=e)
-    except (dbapi.ProgrammingError, dbapi.IntegrityError) as e:
+    except (dbapi.DataError, dbapi.ProgrammingError, dbapi.IntegrityError) as e:
+        return Outcome(error=e)
+    except dbapi.NotSupportedError as e:
         return Outcome(error=e)
     if cursor.description is None:
         return Outcome(count=cursor.rowcount)
     names = [column.name for column in cursor.description]
     return Outcome(names, cursor.fetchall(), cursor.rowcount)
-
-
-def is_ordered(query: str) -> bool:
-    return re.search(r"ORDER BY [^()]*$", query) is not None
 
 
 def same_rows(expected: list[Any], found: list[Any], in_order: bool = False) -> bool:

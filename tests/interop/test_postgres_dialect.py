@@ -1,9 +1,12 @@
 """The dialect `postgres` gives the values of a real PostgreSQL, or refuses the statement."""
 
+import os
+
 import psycopg
 import pytest
+import slt
 from postgres_expressions import each_form
-from postgres_oracle import is_ordered, run, same_rows, statements
+from postgres_oracle import run, same_rows, statements
 from sink_targets import USER, Postgres
 from testkit import first_seed
 
@@ -11,7 +14,7 @@ import wellhead
 from wellhead._wellhead import _use_datafusion
 
 SEED = first_seed(1)
-QUERIES = statements("queries.sql")
+QUERIES = statements("queries.slt")
 #: A view computes this many expressions.
 VIEW_COLUMNS = 60
 
@@ -26,15 +29,22 @@ def postgres():
 
 
 @pytest.fixture
-def both(postgres, tmp_path):
-    """PostgreSQL's connection and ours, with the same tables."""
+def oracle(postgres):
+    """A connection to an empty database."""
     # Text has byte order, and letters have Unicode's cases.
     address = {"host": str(postgres.home), "port": postgres.port, "user": USER, "autocommit": True}
     with psycopg.connect(dbname="postgres", **address) as admin:
         admin.execute("DROP DATABASE IF EXISTS oracle WITH (FORCE)")
         admin.execute("CREATE DATABASE oracle TEMPLATE template0 LC_CTYPE 'C.UTF-8'")
-    with psycopg.connect(dbname="oracle", **address) as oracle, wellhead.connect(tmp_path) as db:
-        for statement in statements("tables.sql"):
+    with psycopg.connect(dbname="oracle", options="-c TimeZone=UTC", **address) as connection:
+        yield connection
+
+
+@pytest.fixture
+def both(oracle, tmp_path):
+    """PostgreSQL's connection and ours, with the same tables."""
+    with wellhead.connect(tmp_path) as db:
+        for statement in statements("tables.slt"):
             oracle.execute(statement)
             db.execute(statement)
         yield oracle, db
@@ -73,17 +83,14 @@ class Tally:
         assert len(self.equal) >= share * (len(self.equal) + len(self.refused)) > 0
 
 
-@ENGINES
-def test_everyday_queries(engine, both):
-    oracle, db = both
-    tally = Tally()
-    for query in QUERIES:
-        expected, found = run(oracle, query), run(db, query)
-        assert not expected.error, query
-        tally.add(query, expected, found, is_ordered(query))
-        if not found.error and len(set(expected.names)) == len(expected.names):
-            assert found.names == expected.names, query
-    tally.check(0.9)
+@pytest.mark.parametrize("name", slt.FILES)
+def test_the_recorded_answers_are_those_of_postgres(oracle, name):
+    """WELLHEAD_REGENERATE=1 records them."""
+    for file in ("tables.slt", name):
+        answers = [slt.answer(oracle, psycopg.Error, record) for record in slt.read(file)]
+        if os.environ.get("WELLHEAD_REGENERATE"):
+            slt.write(file, answers)
+        assert slt.read(file) == answers
 
 
 CHANGES = """
@@ -161,20 +168,6 @@ def test_drawn_expressions_as_views(both):
     tally.check(1)
 
 
-@ENGINES
-def test_changes(engine, both):
-    oracle, db = both
-    for statement in statements("changes.sql"):
-        expected, found = run(oracle, statement), run(db, statement)
-        report = (statement, expected, found)
-        assert bool(expected.error) == bool(found.error), report
-        is_violation = isinstance(found.error, wellhead.dbapi.IntegrityError)
-        assert is_violation == isinstance(expected.error, psycopg.IntegrityError), report
-        assert same_rows(expected.rows, found.rows, is_ordered(statement)), report
-        if statement.startswith(("INSERT", "UPDATE", "DELETE")):
-            assert found.count == expected.count, report
-
-
 @pytest.mark.slow
 @ENGINES
 def test_the_listener_describes_and_sends_what_a_connection_returns(engine, both, tmp_path):
@@ -185,12 +178,12 @@ def test_the_listener_describes_and_sends_what_a_connection_returns(engine, both
         wellhead.Broker(tmp_path / "served", config=config) as broker,
         psycopg.connect(broker.postgres_url, autocommit=True) as served,
     ):
-        for statement in statements("tables.sql"):
+        for statement in statements("tables.slt"):
             served.execute(statement)
         tally = Tally()
         for query in queries:
             found = run(served, query)
             if found.error and not run(db, query).error:
                 tally.different.append(f"{query}\n  {found.error}")
-            tally.add(query, run(oracle, query), found, is_ordered(query))
+            tally.add(query, run(oracle, query), found, slt.is_ordered(query))
     tally.check(0.9)

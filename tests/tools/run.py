@@ -54,7 +54,10 @@ FIRST_PYTHON = [
 ]
 #: These run in both tiers, because only the second has DataFusion. The first one leaves out their
 #: tests with the mark `second_tier`.
-CONNECTION_PYTHON = [f"tests/test_connection{part}.py" for part in ("", "_changes", "_temporary")]
+CONNECTION_PYTHON = [
+    f"tests/test_{name}.py"
+    for name in ("connection", "connection_changes", "connection_temporary", "sqllogic")
+]
 FIRST_GO = ("kafka", "streams")
 FIRST_COMPAT = "tests/compat/test_data.py"
 #: Simulations run on a virtual clock, so they leave the cores to tests that have real timeouts.
