@@ -127,16 +127,7 @@ impl TokenCursor<'_> {
         let declaration =
             (self.postgres.is_some() && columns.is_some()).then(|| self.text_since(start));
         let (at, mut with) = (self.location(), self.options()?);
-        let connector =
-            with.extract_if(.., |(name, _)| name == "connector").next().map(|(_, value)| value);
-        if let Some(other) =
-            connector.as_ref().filter(|c| !["kafka", "upsert-kafka"].map(Scalar::from).contains(c))
-        {
-            return Err(self
-                .source
-                .error(at, format!("the connector {other} is not supported: declare a topic"))
-                .with_state(SqlState::FeatureNotSupported));
-        }
+        let has_connector = self.take_connector(&mut with, at)?;
 
         if self.accept("AS") {
             if columns.is_some() {
@@ -162,8 +153,7 @@ impl TokenCursor<'_> {
         let columns = match columns {
             Some(mut list) => {
                 // As in Flink's DDL, a table without a primary key is append-only.
-                let may_append =
-                    connector.is_some() || list.watermark.is_some() || declaration.is_some();
+                let may_append = has_connector || list.watermark.is_some() || declaration.is_some();
                 if may_append && kind == Kind::Table && !list.stored.iter().any(|c| c.key) {
                     kind = Kind::Stream;
                     with.extend(
@@ -200,6 +190,19 @@ impl TokenCursor<'_> {
             )));
         }
         Ok(create)
+    }
+
+    /// Removes Flink's option `connector`, and returns whether the options had it.
+    fn take_connector(&self, with: &mut Options, at: Location) -> Result<bool> {
+        let Some((_, connector)) = with.extract_if(.., |(name, _)| name == "connector").next()
+        else {
+            return Ok(false);
+        };
+        if !["kafka", "upsert-kafka"].map(Scalar::from).contains(&connector) {
+            let why = format!("the connector {connector} is not supported: declare a topic");
+            return Err(self.source.error(at, why).with_state(SqlState::FeatureNotSupported));
+        }
+        Ok(true)
     }
 
     /// Parses `[(columns)]`, and quotes them.
