@@ -2,7 +2,6 @@
 
 mod footer;
 mod size;
-mod thrift;
 
 pub use footer::footer_needs_repair;
 

@@ -195,9 +195,8 @@ pub fn write_field(
 }
 
 pub fn write_hex(bytes: &[u8], out: &mut Vec<u8>) {
-    let digit = |n: u8| b"0123456789abcdef"[usize::from(n)];
     out.extend(b"\\x");
-    out.extend(bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]));
+    out.extend(data_encoding::HEXLOWER.encode(bytes).as_bytes());
 }
 
 /// A producer can write a value that its column's declared type cannot hold.

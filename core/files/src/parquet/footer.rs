@@ -10,7 +10,6 @@ use parquet::errors::Result;
 use parquet::file::metadata::{
     ColumnChunkMetaData, FileMetaData, ParquetMetaData, ParquetMetaDataReader, RowGroupMetaData,
 };
-use parquet::file::reader::{ChunkReader, Length};
 use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
@@ -18,9 +17,7 @@ use std::sync::Arc;
 /// The repaired footer. INT96 timestamps (Spark, Hive, Impala) are read as microseconds, because
 /// nanoseconds overflow before 1677 and after 2262.
 pub fn load(file: &File) -> Result<ArrowReaderMetadata> {
-    let footer = ParquetMetaDataReader::new()
-        .parse_and_finish(file)
-        .or_else(|e| parse_leniently(file).ok_or(e))?;
+    let footer = ParquetMetaDataReader::new().parse_and_finish(file)?;
     let footer = Arc::new(if needs_repair(&footer) { repair(&footer)? } else { footer });
     let inferred = ArrowReaderMetadata::try_new(footer.clone(), ArrowReaderOptions::new())?;
     if !int96_leaves(&inferred).any(|int96| int96) {
@@ -36,18 +33,8 @@ pub fn load(file: &File) -> Result<ArrowReaderMetadata> {
 /// Whether an engine that trusts this Parquet file's footer would misread the file.
 pub fn footer_needs_repair(path: &Path) -> bool {
     File::open(path).is_ok_and(|file| {
-        ParquetMetaDataReader::new()
-            .parse_and_finish(&file)
-            .map_or_else(|_| parse_leniently(&file).is_some(), |f| needs_repair(&f))
+        ParquetMetaDataReader::new().parse_and_finish(&file).is_ok_and(|f| needs_repair(&f))
     })
-}
-
-fn parse_leniently(file: &File) -> Option<ParquetMetaData> {
-    let end = file.len().checked_sub(8)?;
-    let tail = file.get_bytes(end, 8).ok()?;
-    let length = u32::from_le_bytes(tail.strip_suffix(b"PAR1")?.try_into().ok()?);
-    let footer = file.get_bytes(end.checked_sub(length.into())?, length as usize).ok()?;
-    ParquetMetaDataReader::decode_metadata(&super::thrift::without_optional_fields(&footer)?).ok()
 }
 
 /// For each leaf column in depth-first order, whether it is stored as INT96.
