@@ -5,10 +5,11 @@
 
 pub mod interval;
 pub(crate) mod json;
+mod named_month;
 pub(crate) mod number_template;
 pub(crate) mod pattern;
 pub mod text;
-pub(crate) mod time_template;
+pub mod time_template;
 pub mod timestamp;
 pub mod zone;
 

@@ -41,7 +41,7 @@ proptest! {
     fn no_time_causes_a_panic(
         input in "(2024-02-29|P|@)?([-+]?[0-9]{0,19}([-:./ TZé]|mon|day|y| ago| PM){1,2}){0,4}\
                   [0-9]{0,19}",
-        template in r#"(FM|YYYY|YY|MM|Mon|DD|th|HH12|HH24|MI|MS|US|AM|FF3|TZ|OF|["\\ :é-]){0,8}"#,
+        template in r#"(FM|YYYY|YY|MM|Mon|DD|th|HH12|HH24|MI|MS|US|AM|FF3|TZ|OF|TZH|TZM|DDD|["\\ :é-]){0,8}"#,
         time: i64,
         shift in 0..10,
     ) {

@@ -1,18 +1,12 @@
 //! The templates of `to_char` and `to_timestamp` for times, such as `YYYY-MM-DD HH24:MI`.
 
 use super::interval::Interval;
+use super::named_month::{DAYS, MONTHS};
 use super::timestamp::{
     DAY, HOUR, JULIAN_EPOCH, MINUTE, SECOND, field, in_range, midnight, number, weekday,
 };
 use super::zone::{Zone, offset_text};
-
-#[rustfmt::skip]
-const MONTHS: [&str; 12] = [
-    "January", "February", "March", "April", "May", "June", "July", "August", "September",
-    "October", "November", "December",
-];
-const DAYS: [&str; 7] =
-    ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
+use crate::calendar::date_of;
 
 /// All of PostgreSQL's fields, also those that are refused, since other text is copied. A field
 /// precedes those that it starts with.
@@ -178,65 +172,149 @@ impl Field<'_> {
     }
 }
 
-/// Returns a local time. Spaces and punctuation in the text need not be those of the template.
-pub fn parse(text: &str, template: &str) -> Option<i64> {
-    let (pieces, mut rest) = (pieces(template), text);
-    let ([mut year, mut month, mut day, mut hour], mut clock) = ([1, 1, 1, 0], 0);
-    let (mut is_afternoon, mut is_twelve_hour) = (false, false);
+/// The fields that [`parse`] reads.
+#[rustfmt::skip]
+const READABLE: &[&str] = &[
+    "YYYY", "YY", "MM", "MONTH", "MON", "DD", "DDD", "DAY", "DY", "HH24", "HH12", "HH", "MI", "SS",
+    "MS", "US", "FF1", "FF2", "FF3", "FF4", "FF5", "FF6", "AM", "PM", "A.M.", "P.M.", "TZH", "TZM",
+];
+
+fn fields(template: &str) -> impl Iterator<Item = Field<'_>> {
+    pieces(template).into_iter().filter_map(|piece| match piece {
+        Piece::Field(field) => Some(field),
+        Piece::Literal(_) => None,
+    })
+}
+
+/// The first field that no text can match.
+pub fn unreadable_field(template: &str) -> Option<&str> {
+    fields(template).find(|field| !READABLE.contains(&field.name)).map(|field| field.written)
+}
+
+pub fn has_offset(template: &str) -> bool {
+    fields(template).any(|field| matches!(field.name, "TZH" | "TZM"))
+}
+
+/// Returns a local time, and its offset from UTC if the text has one. Spaces and punctuation in the
+/// text need not be those of the template.
+pub fn parse(text: &str, template: &str) -> Option<(i64, Option<i64>)> {
+    let pieces = pieces(template);
+    let mut parsed = Parsed::default();
+    let mut rest = text;
 
     for (at, piece) in pieces.iter().enumerate() {
         rest = rest.trim_start();
-        let name = match piece {
+        let next = match pieces.get(at + 1) {
+            Some(Piece::Field(field)) => Some(field.name),
+            _ => None,
+        };
+        match piece {
             _ if rest.is_empty() => break,
+            Piece::Literal(" ") if next == Some("TZH") => {}
             Piece::Literal(literal) if !literal.contains(char::is_alphanumeric) => {
-                rest = rest.strip_prefix(|c: char| c.is_ascii_punctuation()).unwrap_or(rest);
-                continue;
+                rest = rest.trim_prefix(|c: char| c.is_ascii_punctuation());
             }
-            Piece::Literal(literal) => {
-                rest = rest.strip_prefix(literal)?;
-                continue;
+            Piece::Literal(literal) => rest = rest.strip_prefix(literal)?,
+            Piece::Field(field) => {
+                parsed.take(field.name, &mut rest, next.is_some() && field.suffix.is_none())?;
+                if field.suffix.is_some() {
+                    take_word(&mut rest, &["st", "nd", "rd", "th"])?;
+                }
             }
-            Piece::Field(field) => field.suffix.is_none().then_some(field.name)?,
-        };
-
-        let is_adjacent = matches!(pieces.get(at + 1), Some(Piece::Field(_)));
-        let mut digits = |width: usize| {
-            let run = rest.bytes().take_while(u8::is_ascii_digit).count();
-            let digits;
-            (digits, rest) = rest.split_at(if is_adjacent { run.min(width) } else { run });
-            Some((number(digits)?, digits.len() as u32))
-        };
-        match name {
-            "YYYY" => year = digits(4)?.0,
-            "YY" => year = digits(2).filter(|n| n.1 <= 2).map(|(n, _)| (n + 30) % 100 + 1970)?,
-            "MM" => month = digits(2)?.0,
-            "DD" => day = digits(2)?.0,
-            "HH24" | "HH12" | "HH" => {
-                hour = digits(2).filter(|n| n.0 < 24)?.0;
-                is_twelve_hour |= name != "HH24";
-            }
-            "MI" => clock += digits(2).filter(|n| n.0 < 60)?.0 * MINUTE,
-            "SS" => clock += digits(2).filter(|n| n.0 < 60)?.0 * SECOND,
-            "MS" | "US" => {
-                let width = if name == "MS" { 3 } else { 6 };
-                let (n, len) = digits(width).filter(|n| n.1 as usize <= width)?;
-                clock += n * 10i64.pow(6 - len);
-            }
-            "MONTH" => month = take_word(&mut rest, &MONTHS)? + 1,
-            "MON" => month = take_word(&mut rest, &MONTHS.map(|name| &name[..3]))? + 1,
-            "DAY" => _ = take_word(&mut rest, &DAYS)?,
-            "DY" => _ = take_word(&mut rest, &DAYS.map(|name| &name[..3]))?,
-            "AM" | "PM" => {
-                (is_afternoon, is_twelve_hour) = (take_word(&mut rest, &["AM", "PM"])? == 1, true);
-            }
-            _ => return None,
         }
     }
 
-    if is_twelve_hour {
-        hour = (1..=12).contains(&hour).then_some(hour % 12 + 12 * i64::from(is_afternoon))?;
+    let offset = parsed.offset.map(|offset| if parsed.is_west { -offset } else { offset });
+    Some((parsed.date()? + parsed.hour()? * HOUR + parsed.within_hour, offset))
+}
+
+/// What the fields of a text have given. Times are in microseconds.
+#[derive(Default)]
+struct Parsed {
+    year: Option<i64>,
+    month: Option<i64>,
+    day: Option<i64>,
+    day_of_year: Option<i64>,
+    hour: i64,
+    is_twelve_hour: bool,
+    is_afternoon: bool,
+    within_hour: i64,
+    offset: Option<i64>,
+    is_west: bool,
+}
+
+impl Parsed {
+    /// Reads one field. If another is adjacent, a number ends at its full width.
+    fn take(&mut self, name: &str, rest: &mut &str, is_adjacent: bool) -> Option<()> {
+        if name == "TZH" {
+            self.is_west = rest.starts_with('-');
+            *rest = rest.trim_prefix(['+', '-']);
+        }
+        let mut digits = |width: usize| {
+            let run = rest.bytes().take_while(u8::is_ascii_digit).count();
+            let digits;
+            (digits, *rest) = rest.split_at(if is_adjacent { run.min(width) } else { run });
+            Some((number(digits)?, digits.len() as u32))
+        };
+
+        match name {
+            "YYYY" => self.year = Some(digits(4)?.0),
+            "YY" => self.year = Some((digits(2).filter(|n| n.1 <= 2)?.0 + 30) % 100 + 1970),
+            "MM" => self.month = Some(digits(2)?.0),
+            "DD" => self.day = Some(digits(2)?.0),
+            "DDD" => self.day_of_year = Some(digits(3).filter(|n| (1..=366).contains(&n.0))?.0),
+            "HH24" | "HH12" | "HH" => {
+                self.hour = digits(2).filter(|n| n.0 < 24)?.0;
+                self.is_twelve_hour |= name != "HH24";
+            }
+            "MI" => self.within_hour += digits(2).filter(|n| n.0 < 60)?.0 * MINUTE,
+            "SS" => self.within_hour += digits(2).filter(|n| n.0 < 60)?.0 * SECOND,
+            "MS" | "US" => {
+                let width = if name == "MS" { 3 } else { 6 };
+                let (n, len) = digits(width).filter(|n| n.1 as usize <= width)?;
+                self.within_hour += n * 10i64.pow(6 - len);
+            }
+            "FF1" | "FF2" | "FF3" | "FF4" | "FF5" | "FF6" => {
+                let width: u32 = name[2..].parse().ok()?;
+                let (n, len) = digits(width as usize).filter(|n| n.1 <= 6)?;
+                let unit = 10i64.pow(6 - width);
+                self.within_hour += (n * 10i64.pow(6 - len) + unit / 2) / unit * unit;
+            }
+            "TZH" => *self.offset.get_or_insert(0) += digits(2).filter(|n| n.0 < 16)?.0 * HOUR,
+            "TZM" => *self.offset.get_or_insert(0) += digits(2).filter(|n| n.0 < 60)?.0 * MINUTE,
+            "MONTH" => self.month = Some(take_word(rest, &MONTHS)? + 1),
+            "MON" => self.month = Some(take_word(rest, &MONTHS.map(|name| &name[..3]))? + 1),
+            "DAY" => _ = take_word(rest, &DAYS)?,
+            "DY" => _ = take_word(rest, &DAYS.map(|name| &name[..3]))?,
+            "AM" | "PM" | "A.M." | "P.M." => {
+                let words = if name.len() == 2 { ["AM", "PM"] } else { ["A.M.", "P.M."] };
+                self.is_afternoon = take_word(rest, &words)? == 1;
+                self.is_twelve_hour = true;
+            }
+            _ => return None,
+        }
+        Some(())
     }
-    Some(midnight(year, month, day)? + hour * HOUR + clock)
+
+    fn date(&self) -> Option<i64> {
+        let Some(day_of_year) = self.day_of_year else {
+            let [year, month, day] = [self.year, self.month, self.day].map(|n| n.unwrap_or(1));
+            return midnight(year, month, day);
+        };
+
+        let date = midnight(self.year?, 1, 1)? + (day_of_year - 1) * DAY;
+        let (year, month, day) = date_of(date / DAY);
+        let agrees = |given: Option<i64>, found| given.is_none_or(|given| given == found);
+        (agrees(self.year, year) && agrees(self.month, month) && agrees(self.day, day))
+            .then_some(date)
+    }
+
+    fn hour(&self) -> Option<i64> {
+        if !self.is_twelve_hour {
+            return Some(self.hour);
+        }
+        (1..=12).contains(&self.hour).then_some(self.hour % 12 + 12 * i64::from(self.is_afternoon))
+    }
 }
 
 /// Takes one of the words, ignoring case, and returns its index.

@@ -3,6 +3,7 @@
 //! A column stores them as text of a fixed width, which sorts by time and which any reader of JSON
 //! understands: `2024-02-29T12:30:05.250000`, and with a final `Z` for an instant.
 
+use super::named_month;
 use super::zone::{Zone, offset_text};
 use crate::calendar::{date_of, days_in, days_of};
 use crate::logical::time;
@@ -32,13 +33,17 @@ pub(crate) fn midnight(year: i64, month: i64, day: i64) -> Option<i64> {
     exists.then(|| days_of(year, month, day) * DAY)
 }
 
-/// Parses `2024-02-29`, `2024/2/29` or `20240229`, then an optional time of day and zone.
+/// The local time, and the zone if the text has one.
 pub fn parse(text: &str) -> Option<(i64, Option<Zone>)> {
     let text = text.trim();
     if text.eq_ignore_ascii_case("epoch") {
         return Some((0, Some(Zone::UTC)));
     }
+    parse_numeric(text).or_else(|| named_month::parse(text))
+}
 
+/// Parses `2024-02-29`, `2024/2/29` or `20240229`, then an optional time of day and zone.
+fn parse_numeric(text: &str) -> Option<(i64, Option<Zone>)> {
     let (date, rest) = text.split_at(text.find([' ', 'T', 't', 'Z', '+']).unwrap_or(text.len()));
     let mut fields = date.split(['-', '/']);
     let day = match [(); 4].map(|()| fields.next()) {
@@ -54,12 +59,13 @@ pub fn parse(text: &str) -> Option<(i64, Option<Zone>)> {
     let rest = rest.trim_prefix(['T', 't']).trim_start();
     let has_clock = rest.starts_with(|c: char| c.is_ascii_digit());
     let (clock, zone) = if has_clock { parse_clock(rest)? } else { (0, rest) };
-    let zone = match zone {
-        "" => None,
-        _ if zone.starts_with(['+', '-']) => Some(Zone::of_offset(zone)?),
-        _ => Some(Zone::parse(zone)?),
-    };
+    let zone = if zone.is_empty() { None } else { Some(written_zone(zone)?) };
     Some((day + clock, zone))
+}
+
+/// The zone in the text of a time, where an offset is east of Greenwich.
+pub(super) fn written_zone(text: &str) -> Option<Zone> {
+    if text.starts_with(['+', '-']) { Zone::of_offset(text) } else { Zone::parse(text) }
 }
 
 /// Parses `9:30`, `09:30:05.25` or `9:30 PM`, and returns the text after it too.

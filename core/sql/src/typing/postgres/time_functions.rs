@@ -14,6 +14,7 @@ use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Decimal;
 use wellhead_expr::expr::{Expr, Scalar, call, lit};
 use wellhead_expr::logical::SqlType;
+use wellhead_expr::postgres::time_template;
 use wellhead_expr::postgres::timestamp::{self, HOUR, MINUTE};
 use wellhead_expr::postgres::zone::Zone;
 
@@ -76,8 +77,8 @@ pub(super) const DEFINITIONS: &[Definition] = &[
     (&["to_timestamp"], &[Float], |_, mut a| {
         Ok(of_micros(call("_pg_seconds", [a.remove(0).expr]), &PgTimestampTz))
     }),
-    (&["to_timestamp"], &[Text, Text], |pg, a| pg.convert(parse(a)?, &PgTimestampTz)),
-    (&["to_date"], &[Text, Text], |pg, a| pg.convert(parse(a)?, &SqlType::Date)),
+    (&["to_timestamp"], &[Text, Text], |pg, a| parse(pg, a, &PgTimestampTz)),
+    (&["to_date"], &[Text, Text], |pg, a| parse(pg, a, &SqlType::Date)),
     (&["to_char"], &[Local, Text], |pg, a| format(pg, a)),
     (&["to_char"], &[Instant, Text], |pg, a| format(pg, a)),
     (&["to_char"], &[Interval, Text], |_, mut a| {
@@ -188,8 +189,22 @@ fn justify(mut args: Vec<Typed>, hours: bool, days: bool) -> Typed {
     of_packed(call("_pg_justify", [packed(args.remove(0)), lit(hours), lit(days)]))
 }
 
-fn parse(args: Vec<Typed>) -> Result<Typed> {
-    Ok(of_micros(physical::call("_pg_to_timestamp", args)?.expr, &PgTimestamp))
+/// Parses a text by a template, as a date or an instant.
+fn parse(pg: &Postgres, mut args: Vec<Typed>, to: &SqlType) -> Result<Typed> {
+    if let Expr::Lit(Scalar::String(template)) = &args[1].expr {
+        if let Some(field) = time_template::unreadable_field(template) {
+            let why = format!("the field {field} cannot be parsed: quote it if it is literal text");
+            return Err(Error::sql(SqlState::FeatureNotSupported, why));
+        }
+        if !time_template::has_offset(template) {
+            let local = physical::call("_pg_to_timestamp", args)?;
+            return pg.convert(of_micros(local.expr, &PgTimestamp), to);
+        }
+    }
+
+    let (zone, ty) = if *to == SqlType::Date { ("", PgTimestamp) } else { (pg.zone(), to.clone()) };
+    args.push(literal(zone.into()));
+    pg.convert(of_micros(physical::call("_pg_parse_by_template", args)?.expr, &ty), to)
 }
 
 fn format(pg: &Postgres, mut args: Vec<Typed>) -> Result<Typed> {

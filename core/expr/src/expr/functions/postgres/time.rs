@@ -74,10 +74,19 @@ pub(super) const TABLE: &[Function] = &[
     function!("_pg_format_time"(Int, Text, Text), INVALID, |r| {
         time_template::format(r.int(0), zone(r, 2)?, r.text(1))
     }),
-    function!("_pg_to_timestamp"(Text, Text), INVALID, |r| time_template::parse(
-        r.text(0),
-        r.text(1)
-    )),
+    // For a template without an offset. Its result is a local time.
+    function!("_pg_to_timestamp"(Text, Text), INVALID, |r| {
+        let (local, offset) = time_template::parse(r.text(0), r.text(1))?;
+        offset.is_none().then_some(local)
+    }),
+    function!("_pg_parse_by_template"(Text, Text, Text), INVALID, |r| {
+        let (local, offset) = time_template::parse(r.text(0), r.text(1))?;
+        match (zone(r, 2)?, offset) {
+            (None, _) => Some(local),
+            (Some(_), Some(offset)) => Some(local - offset),
+            (Some(zone), None) => zone.to_instant(local),
+        }
+    }),
     function!("_pg_interval"(Text), Cast("interval"), |r| Interval::parse(r.text(0))),
     function!("_pg_interval_text"(Packed), OUT_OF_CALENDAR, |r| Some(r.interval(0)?.to_string())),
     function!("_pg_make_interval"(Int, Int, Int), OUT_OF_CALENDAR, |r| {
