@@ -302,12 +302,16 @@ fn parquet_with_int96_or_a_faulty_footer() {
     for bytes in [
         &include_bytes!("../../files/vectors/no-row-count.parquet")[..],
         include_bytes!("../../files/vectors/dictionary-offset-zero.parquet"),
-        include_bytes!("../../files/vectors/private-field.parquet"),
     ] {
         desk.file("old.parquet", bytes);
         assert_eq!(desk.select("SELECT * FROM 'old.parquet'"), r#"{"id":1}{"id":2}{"id":3}"#);
         assert!(desk.ok(&["load", "--dry-run", "old.parquet"]).1.contains("3 rows"));
     }
+
+    // Its writer used a field id that the format later assigned.
+    desk.file("private.parquet", include_bytes!("../../files/vectors/private-field.parquet"));
+    let error = desk.refused(&["load", "private.parquet"]);
+    assert!(error.contains("damaged Parquet file"), "{error}");
 }
 
 #[test]
