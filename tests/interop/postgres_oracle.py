@@ -56,6 +56,8 @@ def same(expected: Any, found: Any) -> bool:
     if isinstance(expected, (list, tuple)) and isinstance(found, (list, tuple)):
         return len(expected) == len(found) and all(map(same, expected, found))
     if type(expected) in (int, float, Decimal) and type(found) in (int, float, Decimal):
+        if math.isnan(expected):
+            return math.isnan(found)
         if float not in (type(expected), type(found)) and expected == round(expected, 6):
             return abs(expected - found) < Decimal("1e-11")
         return math.isclose(expected, found, rel_tol=1e-11, abs_tol=1e-13)

@@ -423,10 +423,10 @@ def test_a_large_result_is_whole_in_any_portion(node):
         (message(b"Q", b"SELECT '\xff'\0"), "22021 Z"),
         (parse("SELECT $1") + BIND + execute() + SYNC, "1 08P01 Z"),
         (parse("SELECT 1; SELECT 2") + SYNC, "42601 Z"),
-        (parse("SELECT $0") + BIND + execute() + SYNC, "42000 Z"),
+        (parse("SELECT $0") + BIND + execute() + SYNC, "42P02 Z"),
         (parse("SELECT 1", "a") + parse("SELECT 1", "a") + SYNC, "1 42P05 Z"),
         (execute() + SYNC, "34000 Z"),
-        (message(b"Q", "SELECT " + "(" * 50_000), "42601 Z"),
+        (message(b"Q", "SELECT " + "(" * 50_000), "54001 Z"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
