@@ -9,6 +9,7 @@ import wellhead
 
 from cluster import Cluster, Node, until
 from kit import PROGRAMS, WELLHEAD, run
+from make_cluster import add_user
 from make_features import PROPERTIES, Deployment
 from make_topics import create
 from test_features import assert_eventually
@@ -83,6 +84,8 @@ def test_tables_and_pipelines_continue_after_finalizing(version: str, tmp_path: 
             c.settle()
             with pytest.raises(AssertionError, match="cannot replace.*cluster finalize"):
                 run(WELLHEAD, *replace, "-b", c.address)
+            # That reads the catalog, as retention and erasures do.
+            add_user(node.address, f"user{c.nodes.index(node)}", "SCRAM-SHA-512", "secret")
         c.finalize()
 
         for step, node in enumerate(c.nodes, 1):

@@ -45,7 +45,11 @@ impl Leader {
         };
         let (now_ms, live_nodes) = (node.now_ms(), &host.live_nodes());
         let cx = &mut Context { now_ms, live_nodes, append: &mut append };
-        let followed = host.acl_state().and_then(|acls| machine.follow_security(cx, acls));
+        // During an upgrade the catalog is only read, and follows the ACLs afterwards.
+        let followed = match host.check_sql_enabled() {
+            Ok(()) => host.acl_state().and_then(|acls| machine.follow_security(cx, acls)),
+            Err(_) => Ok(()),
+        };
         let result = followed.and_then(|()| decide(&mut machine, cx));
         *loaded = is_current.then_some((epoch, machine));
         result
