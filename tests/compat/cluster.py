@@ -84,10 +84,6 @@ class Node:
             raise AssertionError(f"{self.data.name}: no server starts:\n{self.last_words()}")
         return http("GET", f"{self.admin}/readyz")[0] == 200
 
-    def feature_level(self) -> int:
-        text: str = http("GET", f"{self.admin}/metrics")[1]
-        return int(text.partition("\nwellhead_cluster_feature_level ")[2].split()[0])
-
     def last_words(self) -> str:
         return self.log.read_text()[-1000:]
 
@@ -156,7 +152,8 @@ class Cluster:
     def finalize(self) -> None:
         """Finalizes the upgrade, and waits until all nodes know."""
         kit.run(kit.WELLHEAD, "cluster", "finalize", "-b", self.address)
-        until("all nodes have level 6", lambda: all(n.feature_level() == 6 for n in self.nodes))
+        addresses = [node.address for node in self.nodes]
+        until("all nodes have level 6", lambda: set(map(wire.feature_level, addresses)) == {6})
 
     def settle(self) -> None:
         """Waits until those that run are ready, all vote, and each has all that it should have."""
