@@ -210,7 +210,9 @@ pub fn parse(text: &str, template: &str) -> Option<(i64, Option<i64>)> {
         };
         match piece {
             _ if rest.is_empty() => break,
-            Piece::Literal(" ") if next == Some("TZH") => {}
+            // The sign belongs to the offset, unless the template has it too.
+            Piece::Literal(literal)
+                if next == Some("TZH") && rest.starts_with('-') && *literal != "-" => {}
             Piece::Literal(literal) if !literal.contains(char::is_alphanumeric) => {
                 rest = rest.trim_prefix(|c: char| c.is_ascii_punctuation());
             }
