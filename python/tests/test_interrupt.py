@@ -32,7 +32,7 @@ from wellhead import _topic_table
 for on in ["true", "a.k = b.k", "a.n + b.n > b.k", "a.k = b.k AND a.n <> b.n"]:
     interrupt_the_join()
     try:
-        (db.stream if on == "true" else db.execute)(join(on))
+        (db.stream if on == "true" else db.execute)(join(on)).fetchall()
     except KeyboardInterrupt:
         # A statement waits for the one before it.
         print(db.execute("SELECT count(*) FROM t WHERE n < 9").fetchall())

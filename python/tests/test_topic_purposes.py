@@ -386,6 +386,9 @@ def test_a_purpose_holds_in_the_bucket_and_after_a_restore(tmp_path, purposes):
 
     with start(tmp_path / "data", config) as node:
         node.assert_keeps("t")
+        if "output" in purposes:
+            # A running query would create its output topic again.
+            node.run("shell", "-c", "PAUSE copy")
         result(node.admin.delete_topics(["t"]))
     with start(tmp_path / "data", config) as node:
         assert "Retention" not in node.run("topic", "restore", "t", "--execute")
