@@ -165,7 +165,17 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ffi", &["base", "wellhead"]),
     (
         "python",
-        &["sys", "base", "wellhead", "files", "session", "commands", "datafusion", "postgres"],
+        &[
+            "sys",
+            "base",
+            "expr",
+            "wellhead",
+            "files",
+            "session",
+            "commands",
+            "datafusion",
+            "postgres",
+        ],
     ),
     ("examples", &["wellhead"]),
 ];

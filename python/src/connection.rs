@@ -19,6 +19,8 @@ use wellhead::streams::chunk::{Op, kernel};
 use wellhead::streams::logical::SqlType;
 use wellhead::streams::sql::memory::MemoryLimit;
 use wellhead_base::Result;
+use wellhead_expr::expr::{Bound, col};
+use wellhead_expr::{Field, Schema, Type};
 use wellhead_session::{Output, Parameters, PushQuery, Settings};
 
 /// The SQL parser is recursive, so it gets a main thread's stack.
@@ -260,7 +262,7 @@ impl Rows {
     }
 
     fn physical(&self) -> PyResult<Frame> {
-        self.frame(|_, column| Ok(column.clone())).map_err(|e| raise(&e))
+        self.frame(numerics_as_text).map_err(|e| raise(&e))
     }
 
     /// With Arrow's dates, times and intervals.
@@ -275,8 +277,22 @@ impl Rows {
 
     /// The name of each column's type, and its structure as JSON.
     fn types(&self) -> Vec<(String, String)> {
-        self.types.iter().map(|ty| (ty.to_string(), structure(ty).to_string())).collect()
+        self.types.iter().map(|ty| (ty.widened().to_string(), structure(ty).to_string())).collect()
     }
+}
+
+/// Python's `Decimal` takes its scale from the text.
+fn numerics_as_text(ty: &SqlType, column: &ArrayRef) -> Result<ArrayRef> {
+    let physical = ty.physical();
+    if !physical.contains(&Type::Numeric) {
+        return Ok(column.clone());
+    }
+
+    let text =
+        physical.map_scalars(&|ty| if *ty == Type::Numeric { Type::String } else { ty.clone() });
+    let schema = Schema::new(vec![Field::new("value", physical)], 0)?;
+    let cast = Bound::new(&col("value").cast(text), &schema)?;
+    cast.eval(&Chunk::new(schema, vec![column.clone()], vec![0; column.len()]))
 }
 
 /// As in a row, a month has 30 days and a year 365.

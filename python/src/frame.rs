@@ -10,7 +10,9 @@ use arrow_array::builder::{
 use arrow_array::cast::AsArray;
 use arrow_array::ffi::{FFI_ArrowArray, FFI_ArrowSchema};
 use arrow_array::ffi_stream::{FFI_ArrowArrayStream, RecordBatchStreamReader};
-use arrow_array::types::{Decimal128Type, Float64Type, Int64Type, TimestampMillisecondType};
+use arrow_array::types::{
+    Decimal128Type, Float64Type, Int64Type, TimestampMicrosecondType, TimestampMillisecondType,
+};
 use arrow_array::{
     Array, ArrayRef, Int64Array, RecordBatch, RecordBatchIterator, RecordBatchOptions, StructArray,
     UInt32Array,
@@ -20,11 +22,14 @@ use arrow_pyarrow::FromPyArrow;
 use arrow_schema::{ArrowError, DataType, Field, Schema, TimeUnit};
 use pyo3::exceptions::{PyIndexError, PyOverflowError, PyTypeError, PyValueError};
 use pyo3::prelude::*;
-use pyo3::types::{PyBytes, PyCapsule, PyDict, PyList, PyString};
+use pyo3::types::{PyBytes, PyCapsule, PyDateTime, PyDict, PyList, PyString, PyTzInfo};
 use std::sync::Arc;
 use wellhead::streams::types::{self, nested};
 use wellhead::streams::{Decimal, Type};
 use wellhead_base::Code;
+use wellhead_expr::calendar;
+use wellhead_expr::postgres::timestamp;
+use wellhead_expr::types::integers;
 
 /// A batch of rows that Arrow consumers can read without copying.
 #[pyclass(name = "_Frame", module = "wellhead._wellhead", frozen)]
@@ -332,6 +337,20 @@ fn from_values(ty: &Type, values: &[Option<Bound<'_, PyAny>>], name: &str) -> Py
             let ints: Arc<Int64Array> = filled!(Int64Builder::with_capacity(values.len()), i64);
             Arc::new(ints.reinterpret_cast::<TimestampMillisecondType>())
         }
+        Type::Micros { .. } => {
+            // The text of a datetime, or of a number of milliseconds.
+            let parse = |value: &Bound<'_, PyAny>| {
+                timestamp::parse_stored(&value.str()?.to_cow()?).ok_or_else(|| {
+                    PyTypeError::new_err(format!("column {name:?} needs a datetime, not {value}"))
+                })
+            };
+            let times = values.iter().map(|value| value.as_ref().map(parse).transpose());
+            integers::typed(times.collect::<PyResult<_>>()?, ty)
+        }
+        Type::Numeric => {
+            let why = format!("column {name:?} needs a scale: use a type such as decimal(20,4)");
+            return Err(PyTypeError::new_err(why));
+        }
         Type::List(of) => from_lists(ty, of, values, name)?,
         Type::Struct(members) => from_structs(members, &dicts(ty, values, name)?, name)?,
         Type::Map(key, value) => from_maps(key, value, &dicts(ty, values, name)?, name)?,
@@ -473,6 +492,13 @@ fn to_list<'py>(py: Python<'py>, c: &ArrayRef) -> PyResult<Bound<'py, PyList>> {
                 |a: &arrow_array::TimestampMillisecondArray, i| a.value(i)
             )
         }
+        DataType::Timestamp(TimeUnit::Microsecond, zone) => {
+            let zone = zone.as_ref().map(|_| PyTzInfo::utc(py)).transpose()?;
+            let times = c.as_primitive::<TimestampMicrosecondType>().iter();
+            let times =
+                times.map(|time| time.map(|t| datetime(py, t, zone.as_deref())).transpose());
+            PyList::new(py, times.collect::<PyResult<Vec<_>>>()?)
+        }
         DataType::Decimal128(_, scale) if *scale >= 0 => {
             let decimal = py.import("decimal")?.getattr("Decimal")?;
             let a = c.as_primitive::<Decimal128Type>();
@@ -516,4 +542,24 @@ fn to_list<'py>(py: Python<'py>, c: &ArrayRef) -> PyResult<Bound<'py, PyList>> {
             ))),
         },
     }
+}
+
+/// A time beyond Python's years, such as a database's infinity, is its number of milliseconds.
+fn datetime<'py>(
+    py: Python<'py>,
+    micros: i64,
+    zone: Option<&Bound<'py, PyTzInfo>>,
+) -> PyResult<Bound<'py, PyAny>> {
+    use timestamp::{DAY, HOUR, MINUTE, SECOND};
+    let (year, month, day) = calendar::date_of(micros.div_euclid(DAY));
+    if !(1..=9999).contains(&year) {
+        return Ok(micros.div_euclid(1000).into_pyobject(py)?.into_any());
+    }
+
+    let clock = micros.rem_euclid(DAY);
+    let fields = [month, day, clock / HOUR, clock / MINUTE % 60, clock / SECOND % 60];
+    let [month, day, hour, minute, second] = fields.map(|field| field as u8);
+    let fraction = (clock % SECOND) as u32;
+    PyDateTime::new(py, year as i32, month, day, hour, minute, second, fraction, zone)
+        .map(Bound::into_any)
 }

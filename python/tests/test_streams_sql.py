@@ -60,11 +60,11 @@ def test_a_computed_time_reaches_the_builders_as_a_timestamp(value):
     assert d.values("out") == [{"x": 7000}]
 
 
-def test_a_key_with_microseconds_stays_text_so_that_no_groups_merge():
+def test_a_key_keeps_its_microseconds_so_that_no_groups_merge():
     app = App("sql")
     clicks_of(app)
     counts = "SELECT {} AS x, count(*) AS c FROM clicks GROUP BY 1"
-    assert app.sql(counts.format("to_timestamp(n)")).schema["x"] == "string"
+    assert app.sql(counts.format("to_timestamp(n)")).schema["x"] == "timestamptz[us]"
     assert app.sql(counts.format("to_timestamp(n)::timestamptz(3)")).schema["x"] == "timestamp"
 
 

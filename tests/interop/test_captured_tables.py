@@ -45,10 +45,10 @@ def test_every_type_is_inferred_and_readable(server):
     values, nulls = rows(server, "SELECT * FROM kinds ORDER BY id")
     assert len(types) == 23 and set(nulls.values()) == {2, None}
     for column, expected in {
-        "id": ("bigint PRIMARY KEY", 1),
+        "id": ("integer PRIMARY KEY", 1),
         "day": ("date", "2023-11-14"),
-        "at6": ("timestamp(3) with time zone", "2023-11-14T22:13:20.123000Z"),
-        "zoned": ("timestamp(3) with time zone", "2023-11-14T22:13:20.123000Z"),
+        "at6": ("timestamp without time zone", "2023-11-14T22:13:20.123456"),
+        "zoned": ("timestamp with time zone", "2023-11-14T22:13:20.123456Z"),
         "time6": ("time without time zone", "12:34:56.789012"),
         "span": ("interval", "1 day 00:00:02"),
         "price": ("numeric(10, 2)", -19.99),

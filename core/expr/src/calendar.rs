@@ -94,17 +94,26 @@ impl TextCursor<'_> {
 /// millisecond are dropped. The offset is `Z` (the default), or `+01:00`, `+0100` or `+01` after an
 /// optional space.
 pub fn parse(text: &str) -> Option<i64> {
-    read(text, false)
+    Some(read(text, false)?.0.div_euclid(1000))
+}
+
+/// Like [`parse`], in microseconds. None also for a leap second, and for more than six digits of a
+/// fraction.
+#[inline]
+pub fn parse_micros(text: &str) -> Option<i64> {
+    let (micros, is_exact) = read(text, false)?;
+    is_exact.then_some(micros)
 }
 
 /// A lenient [`parse`] for user input. Leading zeros may be omitted (`2024-2-9 8:05`), and so may
 /// the minutes or the whole time of day (`2024-02-09T08+01`, `2024-02-09Z`).
 pub fn parse_lenient(text: &str) -> Option<i64> {
-    read(text, true)
+    Some(read(text, true)?.0.div_euclid(1000))
 }
 
+/// Returns the microseconds, and whether they are all that the text says.
 #[inline]
-fn read(text: &str, lenient: bool) -> Option<i64> {
+fn read(text: &str, lenient: bool) -> Option<(i64, bool)> {
     let mut t = TextCursor(text.trim_ascii().as_bytes());
     let year = t.digits(4)?;
     t.eat(b"-")?;
@@ -115,16 +124,17 @@ fn read(text: &str, lenient: bool) -> Option<i64> {
         return None;
     }
 
-    let midnight = days_of(year, month, day) * DAY_MS;
+    let midnight = days_of(year, month, day) * DAY_MS * 1000;
     if t.0.is_empty() {
-        return Some(midnight);
+        return Some((midnight, true));
     }
     if t.eat(b"Tt ").is_none() && !t.0.eq_ignore_ascii_case(b"Z") {
         return None;
     }
 
     let clock = t.0.first().is_some_and(u8::is_ascii_digit);
-    let (mut hour, mut minute, mut second, mut ms) = (0, 0, 0, 0);
+    let (mut hour, mut minute, mut second, mut micros) = (0, 0, 0, 0);
+    let mut is_exact = true;
     if clock {
         hour = t.field(lenient)?;
     }
@@ -135,7 +145,8 @@ fn read(text: &str, lenient: bool) -> Option<i64> {
             if t.eat(b".,").is_some() {
                 let n = t.0.iter().take_while(|b| b.is_ascii_digit()).count();
                 let digit = |i: usize| if i < n { i64::from(t.0[i] - b'0') } else { 0 };
-                ms = digit(0) * 100 + digit(1) * 10 + digit(2);
+                micros = (0..6).fold(0, |micros, i| micros * 10 + digit(i));
+                is_exact = n <= 6;
                 if n == 0 && !lenient {
                     return None;
                 }
@@ -146,17 +157,17 @@ fn read(text: &str, lenient: bool) -> Option<i64> {
         return None;
     }
 
-    // Unix time has no leap seconds, so one maps to the last millisecond of its minute.
+    // Unix time has no leap seconds, so one maps to the last microsecond of its minute.
     if hour > 23 || minute > 59 || second > 60 {
         return None;
     }
     if second == 60 {
-        (second, ms) = (59, 999);
+        (second, micros, is_exact) = (59, 999_999, false);
     }
 
-    let local = midnight + ((hour * 60 + minute) * 60 + second) * 1000 + ms;
+    let local = midnight + ((hour * 60 + minute) * 60 + second) * 1_000_000 + micros;
     if t.0.is_empty() || (t.eat(b"Zz").is_some() && t.0.is_empty()) {
-        return Some(local);
+        return Some((local, is_exact));
     }
 
     t.eat(b" ");
@@ -169,7 +180,7 @@ fn read(text: &str, lenient: bool) -> Option<i64> {
         t.digits(2)?
     };
     (t.0.is_empty() && hours < 24 && minutes < 60)
-        .then_some(local - sign * (hours * 60 + minutes) * 60_000)
+        .then_some((local - sign * (hours * 60 + minutes) * 60_000_000, is_exact))
 }
 
 /// Appends a timestamp as `2024-02-29T12:30:05.250Z`. Years outside 0 to 9999 have a sign, as in

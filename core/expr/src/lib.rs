@@ -19,6 +19,7 @@ pub mod limits;
 pub mod logical;
 #[doc(hidden)]
 pub mod notice;
+pub mod numeric;
 pub mod postgres;
 mod spelling;
 #[doc(hidden)]

@@ -1,5 +1,6 @@
 //! Column types and schemas, and their mapping to Arrow types. `text` parses and prints types.
 
+pub mod integers;
 pub mod nested;
 mod text;
 
@@ -23,10 +24,17 @@ pub enum Type {
         precision: u8,
         scale: u8,
     },
+    /// SQL's `numeric` without a declared scale. Each value has its own.
+    Numeric,
     String,
     Bytes,
     /// Milliseconds since the Unix epoch, UTC.
     Timestamp,
+    /// SQL's `timestamptz` if it is an instant, or else its `timestamp`: microseconds since the
+    /// Unix epoch. A local time is the instant at which a UTC clock shows it.
+    Micros {
+        is_instant: bool,
+    },
     /// Any JSON value, stored as its original text.
     Json,
     List(Box<Type>),
@@ -83,6 +91,36 @@ impl Type {
             other => other.is_nested(),
         }
     }
+    /// Whether it is this scalar type, or has it at any depth.
+    #[doc(hidden)]
+    pub fn contains(&self, scalar: &Type) -> bool {
+        match self {
+            Type::List(of) | Type::Map(_, of) => of.contains(scalar),
+            Type::Struct(members) => members.iter().any(|member| member.ty.contains(scalar)),
+            own => own == scalar,
+        }
+    }
+    /// This type with `replace` applied to each scalar type in it.
+    #[doc(hidden)]
+    pub fn map_scalars(&self, replace: &dyn Fn(&Type) -> Type) -> Type {
+        let child = |ty: &Type| Box::new(ty.map_scalars(replace));
+        match self {
+            Type::List(of) => Type::List(child(of)),
+            Type::Map(key, value) => Type::Map(child(key), child(value)),
+            Type::Struct(members) => {
+                Type::Struct(members.iter().map(|m| Field::new(&m.name, *child(&m.ty))).collect())
+            }
+            scalar => replace(scalar),
+        }
+    }
+    /// The type in which release 0.5.0 kept these values. Its times with microseconds were text.
+    #[doc(hidden)]
+    pub fn with_text_times(&self) -> Type {
+        self.map_scalars(&|ty| match ty {
+            Type::Micros { .. } => Type::String,
+            other => other.clone(),
+        })
+    }
     /// The corresponding Arrow type. JSON is `Utf8`.
     pub fn arrow(&self) -> DataType {
         match self {
@@ -91,8 +129,11 @@ impl Type {
             Type::Float => DataType::Float64,
             Type::Decimal { precision, scale } => DataType::Decimal128(*precision, *scale as i8),
             Type::String | Type::Json => DataType::Utf8,
-            Type::Bytes => DataType::Binary,
+            Type::Bytes | Type::Numeric => DataType::Binary,
             Type::Timestamp => DataType::Timestamp(TimeUnit::Millisecond, None),
+            Type::Micros { is_instant } => {
+                DataType::Timestamp(TimeUnit::Microsecond, is_instant.then(|| "UTC".into()))
+            }
             Type::List(of) => DataType::List(nested::child("item", of)),
             Type::Struct(members) => DataType::Struct(nested::children(members)),
             Type::Map(key, value) => DataType::Map(nested::entries(key, value), false),

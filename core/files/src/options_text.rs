@@ -102,6 +102,7 @@ fn type_text(ty: &Type) -> String {
         Type::String => "String".into(),
         Type::Bytes => "Bytes".into(),
         Type::Timestamp => "Timestamp".into(),
+        Type::Micros { .. } | Type::Numeric => ty.to_string(),
         Type::Json => "Json".into(),
         Type::Decimal { precision, scale } => {
             format!("Decimal {{ precision: {precision}, scale: {scale} }}")

@@ -17,6 +17,7 @@ pub use wellhead_session::stored::definitions::{
 };
 pub use wellhead_session::stored::protocol::{ObjectId, PREFIX, to_json};
 
+use crate::compat::Typing;
 use crate::edit::EditState;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -115,6 +116,8 @@ pub struct Job {
     pub max_ahead_ms: Option<i64>,
     #[serde(default, skip_serializing_if = "OptimizerVersion::is_default")]
     pub optimizer_version: OptimizerVersion,
+    #[serde(default, skip_serializing_if = "Typing::is_release_5")]
+    pub typing: Typing,
     /// The value columns that each source table stores. A query of release 0.4 stores all.
     #[serde(default, skip_serializing_if = "TableColumns::is_empty")]
     pub table_columns: TableColumns,

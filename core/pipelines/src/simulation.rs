@@ -163,6 +163,7 @@ impl World {
                 disk_bytes: None,
                 max_ahead_ms: None,
                 optimizer_version: OptimizerVersion::default(),
+                typing: crate::compat::Typing::Current,
                 table_columns: BTreeMap::new(),
                 instances: Instances { wanted, ids },
             }),

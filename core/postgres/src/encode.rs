@@ -4,8 +4,8 @@ use crate::error::{SqlError, SqlResult};
 use crate::types::{Base, PgType};
 use arrow_array::Array;
 use arrow_array::cast::AsArray;
-use arrow_array::types::{Decimal128Type, Float64Type, Int64Type, TimestampMillisecondType};
-use arrow_schema::DataType;
+use arrow_array::types::{Decimal128Type, Float64Type, Int64Type};
+use arrow_schema::{DataType, TimeUnit};
 use bytes::BufMut;
 use std::io::Write;
 use wellhead_base::SqlState;
@@ -14,7 +14,8 @@ use wellhead_expr::postgres::interval::Interval;
 use wellhead_expr::postgres::timestamp::{self, DAY};
 use wellhead_expr::postgres::zone::Zone;
 use wellhead_expr::postgres::{print_json, text};
-use wellhead_expr::{calendar, decimal};
+use wellhead_expr::types::integers;
+use wellhead_expr::{calendar, decimal, numeric};
 
 /// The start of the year 2000, from which the binary format counts, in microseconds.
 pub const EPOCH: i64 = 10_957 * DAY;
@@ -57,9 +58,13 @@ impl<'a> Value<'a> {
                 let units = column.as_primitive::<Decimal128Type>().value(row);
                 Some(Value::Numeric(numeric_text(units, precision, scale as u8)))
             }
-            (DataType::Timestamp(..), _) => {
-                let times = column.as_primitive_opt::<TimestampMillisecondType>();
-                times.and_then(|ms| ms.value(row).checked_mul(1000)).map(Value::Micros)
+            (DataType::Timestamp(unit, _), _) => {
+                let micros_per_unit = if *unit == TimeUnit::Microsecond { 1 } else { 1000 };
+                integers::values(column)[row].checked_mul(micros_per_unit).map(Value::Micros)
+            }
+            (DataType::Binary, SqlType::Numeric) => {
+                let value = numeric::decode(column.as_binary::<i32>().value(row));
+                value.map(|value| Value::Numeric(value.to_string()))
             }
             (DataType::Binary, _) => Some(Value::Bytes(column.as_binary::<i32>().value(row))),
             (DataType::Utf8, _) => Value::parse(column.as_string::<i32>().value(row), ty),
@@ -78,9 +83,7 @@ impl<'a> Value<'a> {
 
     fn parse(stored: &'a str, ty: &SqlType) -> Option<Value<'a>> {
         match ty {
-            SqlType::PgTimestamp | SqlType::PgTimestampTz | SqlType::Date => {
-                timestamp::parse_stored(stored).map(Value::Micros)
-            }
+            SqlType::Date => timestamp::parse_stored(stored).map(Value::Micros),
             SqlType::Time => time::parse(stored).map(Value::Micros),
             SqlType::PgInterval => Interval::parse(stored).map(Value::Interval),
             SqlType::Interval => {

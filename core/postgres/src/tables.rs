@@ -42,8 +42,6 @@ pub fn pg_type(Target { ty, modifier }: &Target) -> PgType {
         (SqlType::List(of), modifier) => {
             return PgType { is_array: true, ..pg_type(&Target { ty: (**of).clone(), modifier }) };
         }
-        (SqlType::Int, Modifier::Bits(16)) => (Base::Int2, -1),
-        (SqlType::Int, Modifier::Bits(_)) => (Base::Int4, -1),
         (SqlType::String, Modifier::Length(n)) => (Base::Varchar, (n as i32).saturating_add(4)),
         (&SqlType::Decimal { precision, scale }, Modifier::None) => {
             (Base::Numeric, (i32::from(precision) << 16) + i32::from(scale) + 4)
@@ -59,9 +57,11 @@ fn base_of(ty: &SqlType) -> Base {
     use SqlType as T;
     match ty {
         T::Bool => Base::Bool,
+        T::SmallInt => Base::Int2,
+        T::Integer => Base::Int4,
         T::Int => Base::Int8,
         T::Float => Base::Float8,
-        T::Decimal { .. } => Base::Numeric,
+        T::Decimal { .. } | T::Numeric => Base::Numeric,
         T::Bytes => Base::Bytea,
         T::Json => Base::Jsonb,
         T::PgUuid => Base::Uuid,
@@ -78,11 +78,11 @@ fn base_of(ty: &SqlType) -> Base {
 pub fn target(ty: PgType) -> Target {
     let (element, modifier) = match ty.base {
         Base::Bool => (SqlType::Bool, Modifier::None),
-        Base::Int2 => (SqlType::Int, Modifier::Bits(16)),
-        Base::Int4 => (SqlType::Int, Modifier::Bits(32)),
+        Base::Int2 => (SqlType::SmallInt, Modifier::None),
+        Base::Int4 => (SqlType::Integer, Modifier::None),
         Base::Int8 | Base::Oid => (SqlType::Int, Modifier::None),
         Base::Float4 | Base::Float8 => (SqlType::Float, Modifier::None),
-        Base::Numeric => (SqlType::Decimal { precision: 38, scale: 16 }, Modifier::AnyScale),
+        Base::Numeric => (SqlType::Numeric, Modifier::AnyScale),
         Base::Bytea => (SqlType::Bytes, Modifier::None),
         Base::Json | Base::Jsonb => (SqlType::Json, Modifier::None),
         Base::Uuid => (SqlType::PgUuid, Modifier::None),

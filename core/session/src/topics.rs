@@ -346,7 +346,7 @@ impl Discovered {
             (key, key_format, value) = (vec![column], format, schema.value.clone());
         }
         let windowed = value.iter().filter(|_| !schema.is_table).find(|column| {
-            matches!(column.ty, SqlType::Timestamp | SqlType::Date | SqlType::Int)
+            matches!(column.ty.widened(), SqlType::Timestamp | SqlType::Date | SqlType::Int)
                 && usage.window_arguments.iter().any(|name| name.eq_ignore_ascii_case(&column.name))
         });
         let time = windowed.map(|column| column.name.clone()).or(schema.time.clone());

@@ -47,6 +47,17 @@ impl Relation {
         [&self.schema.key[..], &self.schema.fields].concat()
     }
 
+    /// A sink of release 0.5.0 has stored its timestamps as strings with a logical type.
+    pub(crate) fn with_typed_times(mut self) -> Relation {
+        for field in self.schema.key.iter_mut().chain(&mut self.schema.fields) {
+            let typed = self.details.logical_types.get(&field.name).map(SqlType::physical);
+            if let Some(typed) = typed.filter(|ty| ty.with_text_times() == field.ty) {
+                field.ty = typed;
+            }
+        }
+        self
+    }
+
     /// Gives a table without a key a last column, by which its only row can be upserted.
     pub(crate) fn with_constant_key(&self) -> Relation {
         let mut relation = self.clone();

@@ -41,7 +41,8 @@ impl Sink {
         let mut options = Options::new(options.iter().map(|(name, value)| (name, value)))?;
         let connection = options.require("connection")?.to_owned();
         let target = connections.get(&connection, owner)?;
-        let source = if target.upserts() { &source.with_constant_key() } else { source };
+        let source =
+            if target.upserts() { &source.with_constant_key().with_typed_times() } else { source };
         let (destination, columns) = (target.destination(&mut options, source)?, source.columns()?);
 
         let default = destination.default_policy();

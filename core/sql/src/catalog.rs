@@ -17,6 +17,17 @@ pub trait Catalog {
     fn evaluates_rows_once(&self) -> bool {
         false
     }
+
+    /// Whether a sum of `bigint` is computed as an int, and only then cast to its `numeric`.
+    fn has_int_sums(&self) -> bool {
+        false
+    }
+
+    /// Whether the plan will have its timestamps as text, which each scan must then normalize. That
+    /// continues the state of a query of release 0.5.0.
+    fn has_text_times(&self) -> bool {
+        false
+    }
 }
 
 #[derive(Clone, Debug)]

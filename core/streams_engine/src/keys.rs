@@ -19,6 +19,9 @@ use std::borrow::Cow;
 use std::collections::BinaryHeap;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
+use wellhead_expr::postgres::timestamp;
+use wellhead_expr::types::integers;
+use wellhead_expr::{Decimal, numeric};
 
 /// The keys that a query selects.
 ///
@@ -141,6 +144,10 @@ fn column(f: &Field, v: &Value) -> Result<ArrayRef> {
                     .with_data_type(f.ty.arrow()),
             )
         }
+        Type::Numeric => {
+            let text = v.as_str().map_or_else(|| v.to_string(), str::to_owned);
+            numeric::column([Some(Decimal::parse(&text).ok_or_else(wrong)?)].into_iter())
+        }
         Type::String => Arc::new(StringArray::from(vec![v.as_str().ok_or_else(wrong)?])),
         // A string is taken as JSON text. Other values are serialized.
         Type::Json => Arc::new(StringArray::from(vec![
@@ -153,6 +160,11 @@ fn column(f: &Field, v: &Value) -> Result<ArrayRef> {
         }
         Type::Timestamp => {
             Arc::new(TimestampMillisecondArray::from(vec![v.as_i64().ok_or_else(wrong)?]))
+        }
+        Type::Micros { .. } => {
+            let text = v.as_str().map_or_else(|| v.to_string(), str::to_owned);
+            let time = timestamp::parse_stored(&text).ok_or_else(wrong)?;
+            integers::typed(vec![time].into(), &f.ty)
         }
         Type::List(_) => {
             return Err(Error::invalid_arg(format!(

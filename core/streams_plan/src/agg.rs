@@ -66,8 +66,8 @@ pub fn result_type(a: &Agg, schema: &Schema, table: bool) -> Result<Type> {
         None => return Err(Error::invalid_arg(format!("{name}() needs a column"))),
     };
     check_parameters(a, &arg, table)?;
-    let mean_scale = a.param.filter(|_| a.state_param().is_none()).map(|scale| scale as u8);
-    wellhead_sql::aggregate::result_type(name, &arg, mean_scale)
+    let digits = a.param.filter(|_| a.state_param().is_none()).map(|scale| scale as u8);
+    wellhead_sql::aggregate::result_type(name, &arg, digits)
 }
 
 fn check_parameters(a: &Agg, arg: &Type, table: bool) -> Result<()> {
@@ -142,7 +142,12 @@ impl BoundArgument {
         let bind = |key: &SortKey| {
             let bound = Bound::new(&key.expr, schema)?;
             match bound.ty() {
-                Type::Bool | Type::String | Type::Bytes | Type::Timestamp => Ok(bound),
+                Type::Bool
+                | Type::String
+                | Type::Bytes
+                | Type::Numeric
+                | Type::Timestamp
+                | Type::Micros { .. } => Ok(bound),
                 ty if ty.numeric() => Ok(bound),
                 Type::Json => Bound::new(&call("json_sort_key", [key.expr.clone()]), schema),
                 ty => Err(Error::invalid_arg(format!(

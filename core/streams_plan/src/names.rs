@@ -154,9 +154,10 @@ impl Agg {
         }
     }
 
-    /// The parameter, unless it is the scale of a mean, on which no state depends.
+    /// The parameter, unless it has the digits of a mean or a sum, on which no state depends.
     #[doc(hidden)]
     pub fn state_param(&self) -> Option<f64> {
-        self.param.filter(|scale| !(self.function.starts_with("mean") && *scale >= 1.0))
+        let takes_digits = self.function.starts_with("mean") || self.function == "sum";
+        self.param.filter(|digits| !(takes_digits && *digits >= 1.0))
     }
 }

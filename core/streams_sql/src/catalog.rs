@@ -98,6 +98,7 @@ pub struct Catalog {
     /// That of the current statement.
     pub(super) optimizer: backend::OptimizerVersion,
     allows_clock_filters: bool,
+    has_text_times: bool,
     /// Its statements are those of a program.
     pub(super) is_application: bool,
     /// The options of a query that the front end has taken from its statement.

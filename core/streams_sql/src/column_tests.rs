@@ -250,13 +250,17 @@ fn pinned(file: &str) -> Vec<(String, String)> {
 /// The hashes include the tags and markers, by which instances recognize the same topology.
 #[test]
 fn statements_keep_their_released_plans() {
+    let mut changed = Vec::new();
     for (hash, text) in pinned(include_str!("../../streams/vectors/released_plans.txt")) {
         let plan = session(&text).plan().clone();
         let got = wellhead_base::fnv::hash(&[plan.to_json().as_bytes()]);
 
-        assert_eq!(format!("{got:016x}"), hash, "{text}: {}", plan.to_json());
+        if format!("{got:016x}") != hash {
+            changed.push(format!("{got:016x} {text}: {}", plan.to_json()));
+        }
         assert_eq!(Plan::from_json(&plan.to_json()).unwrap(), plan, "{text}");
     }
+    assert!(changed.is_empty(), "{}", changed.join("\n"));
 }
 
 #[test]

@@ -15,13 +15,13 @@ const SOURCE: &str = "CREATE STREAM s (n int, l int[], t string)";
 
 fn builder() -> Builder {
     let b = Builder::new();
-    b.declare_function("Scale", &[Type::Int], Type::Int).unwrap();
+    b.declare_function("Scaled", &[Type::Int], Type::Int).unwrap();
     b.sql(SOURCE).unwrap();
     b
 }
 
 fn times(factor: i64) -> Functions {
-    Functions::default().with_scalar("Scale", move |args, _| {
+    Functions::default().with_scalar("Scaled", move |args, _| {
         Ok(Arc::new(args[0].as_primitive::<Int64Type>().unary::<_, Int64Type>(|n| n * factor)))
     })
 }
@@ -41,10 +41,10 @@ fn result(d: &mut TestDriver) -> Result<Value> {
 #[test]
 fn functions_work_in_every_clause() {
     for (select, expected) in [
-        ("SCALE(scale(n)) + scale(1) AS x FROM s WHERE scale(n) = 6", json!(14)),
-        ("transform(l, e -> scale(e)) AS x FROM s", json!([2, null])),
-        ("scale(sum(scale(n))) AS x FROM s GROUP BY scale(n), SESSION('1s')", json!(12)),
-        ("sum(DISTINCT scale(n)) AS x FROM s GROUP BY t", json!(6)),
+        ("SCALED(scaled(n)) + scaled(1) AS x FROM s WHERE scaled(n) = 6", json!(14)),
+        ("transform(l, e -> scaled(e)) AS x FROM s", json!([2, null])),
+        ("scaled(sum(scaled(n))) AS x FROM s GROUP BY scaled(n), SESSION('1s')", json!(12)),
+        ("sum(DISTINCT scaled(n)) AS x FROM s GROUP BY t", json!(6)),
     ] {
         assert_eq!(result(&mut start(select, times(2)).unwrap()), Ok(expected), "{select}");
     }
@@ -70,43 +70,47 @@ fn arguments_have_the_types_of_postgres() {
         assert_eq!(result(&mut driver), Ok(expected), "{argument}");
     }
     // The result takes part in integer division.
-    assert_eq!(result(&mut start("scale(n) / 4 AS x FROM s", times(2)).unwrap()), Ok(json!(1)));
+    assert_eq!(result(&mut start("scaled(n) / 4 AS x FROM s", times(2)).unwrap()), Ok(json!(1)));
 }
 
 #[test]
 fn applications_do_not_share_functions() {
-    let drivers = [2, 10].map(|factor| start("scale(n) AS x FROM s", times(factor)).unwrap());
+    let drivers = [2, 10].map(|factor| start("scaled(n) AS x FROM s", times(factor)).unwrap());
     assert_eq!(drivers.map(|mut d| result(&mut d).unwrap()), [json!(6), json!(30)]);
-    let other = Builder::new().sql(&format!("{SOURCE}; SELECT scale(n) FROM s"));
-    assert!(other.err().unwrap().message().contains("there is no function scale"));
+    let other = Builder::new().sql(&format!("{SOURCE}; SELECT scaled(n) FROM s"));
+    assert!(other.err().unwrap().message().contains("there is no function scaled"));
 }
 
 #[test]
 fn mistakes_name_the_function() {
     let none = Functions::default;
     for (call, functions, message) in [
-        ("scale(n, n)", times(2), "takes 1 argument(s), not 2 (line 1"),
-        ("scale(t)", times(2), "int is required"),
-        ("scale(1.5)", times(2), "int is required"),
-        ("scale(n)", none(), "has no implementation"),
-        ("scale(n)", none().with_scalar("Scale", |_, _| Err("no rate".into())), "failed: no rate"),
-        ("scale(n)", none().with_scalar("Scale", |_, _| panic!("bug")), "panicked: bug"),
+        ("scaled(n, n)", times(2), "takes 1 argument(s), not 2 (line 1"),
+        ("scaled(t)", times(2), "int is required"),
+        ("scaled(1.5)", times(2), "int is required"),
+        ("scaled(n)", none(), "has no implementation"),
         (
-            "scale(n)",
-            none().with_scalar("Scale", |_, _| Ok(Arc::new(Int64Array::from(vec![1, 2])))),
+            "scaled(n)",
+            none().with_scalar("Scaled", |_, _| Err("no rate".into())),
+            "failed: no rate",
+        ),
+        ("scaled(n)", none().with_scalar("Scaled", |_, _| panic!("bug")), "panicked: bug"),
+        (
+            "scaled(n)",
+            none().with_scalar("Scaled", |_, _| Ok(Arc::new(Int64Array::from(vec![1, 2])))),
             "returned 2 values for 1 rows",
         ),
         (
-            "scale(n)",
-            none().with_scalar("Scale", |_, _| Ok(Arc::new(StringArray::from(vec!["x"])))),
+            "scaled(n)",
+            none().with_scalar("Scaled", |_, _| Ok(Arc::new(StringArray::from(vec!["x"])))),
             "returned a column",
         ),
     ] {
         let run = start(&format!("{call} AS x FROM s"), functions).and_then(|mut d| result(&mut d));
         let error = run.unwrap_err();
-        assert!(error.message().contains(message) && error.message().contains("Scale"), "{error}");
+        assert!(error.message().contains(message) && error.message().contains("Scaled"), "{error}");
     }
-    for name in ["UPPER", "avg", "now", "lag", "scale", "", "a b", "_lambda"] {
+    for name in ["UPPER", "avg", "now", "lag", "scaled", "", "a b", "_lambda"] {
         assert!(builder().declare_function(name, &[], Type::Int).is_err(), "{name}");
     }
 }

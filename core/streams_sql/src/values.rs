@@ -12,6 +12,7 @@ use arrow_array::{
 };
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
+use wellhead_expr::numeric;
 
 /// An encoded record with its optional event time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +48,13 @@ pub(super) fn encode_cells(
     RecordForm { deletes, repeats_key }: RecordForm,
 ) -> Result<Vec<EncodedRecord>> {
     let (sink, rows) = (sink_of(entry)?, cells.first().map_or(0, |column| column.len()));
+    // Equal keys have equal bytes.
+    let mut cells = cells.to_vec();
+    for (cell, field) in cells.iter_mut().zip(schema.key_fields()) {
+        *cell = numeric::trim_all(cell, &field.ty);
+    }
+    let cells = &cells[..];
+
     let (key, value) = plan::sink_columns(sink, schema)?;
     let key: Vec<usize> = if sink.key.is_none() { (0..schema.key_len()).collect() } else { key };
     // Key columns are repeated in the value if a query's sink does so, or if there is no other.

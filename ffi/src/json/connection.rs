@@ -49,7 +49,8 @@ impl LazyConnection {
 fn to_json(output: &Output) -> Result<String> {
     let fields = output.chunks.first().map_or(&[][..], |chunk| chunk.schema.fields());
     let columns = fields.iter().zip(&output.types);
-    let columns = columns.map(|(field, ty)| json!({"name": field.name, "type": ty.to_string()}));
+    let columns =
+        columns.map(|(field, ty)| json!({"name": field.name, "type": ty.widened().to_string()}));
     let head = json!({
         "message": output.message,
         "warnings": Notice::lines(&output.warnings),
@@ -71,7 +72,7 @@ fn append_rows(chunk: &Chunk, types: &[SqlType], out: &mut Vec<u8>) -> Result<()
     for ((field, column), ty) in fields.iter_mut().zip(&mut columns).zip(types) {
         match field.ty {
             Type::Float if *ty != SqlType::Float => continue,
-            Type::Float | Type::Decimal { .. } => {
+            Type::Float | Type::Decimal { .. } | Type::Numeric => {
                 let text = col(&field.name).cast(Type::String);
                 *column = Bound::new(&text, &chunk.schema)?.eval(chunk)?;
             }

@@ -321,8 +321,7 @@ class TopicTable:
         return _Table(source, columns, pandas, client, self._timeout, told, has_null_keys)
 
     def _with_microseconds(self) -> tuple[dict[str, Any], dict[str, str]]:
-        """The source and the column types with which times keep their microseconds. The engine's
-        timestamps have milliseconds, so it reads these columns as text."""
+        """The source and the column types with which times keep their microseconds."""
         source, types = self._topic.source, self.schema
         precise = set(self._topic.relation.get("microseconds", ()))
         if not precise:
@@ -333,7 +332,7 @@ class TopicTable:
         if source.get("time") in precise:
             del source["time"]
         source["fields"] = [
-            f | {"type": "string"} if f["name"] in precise else f for f in source["fields"]
+            f | {"type": "timestamptz[us]"} if f["name"] in precise else f for f in source["fields"]
         ]
         return source, types | dict.fromkeys(precise, "timestamptz[us]")
 

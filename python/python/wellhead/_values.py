@@ -5,6 +5,7 @@ import functools
 import json
 import re
 from collections.abc import Callable
+from decimal import Decimal
 from typing import Any
 
 from ._wellhead import _Frame, _Rows
@@ -27,7 +28,7 @@ class Rows:
         self._frame: _Frame = native.physical()
         self.names = self._frame.names()
         types, structures = zip(*native.types())
-        self.types = [name.replace("[us]", "").replace("pg_uuid", "uuid") for name in types]
+        self.types = list(map(_public_name, types))
         self._converters = list(map(_converter_of, structures))
 
     def __len__(self) -> int:
@@ -39,6 +40,10 @@ class Rows:
             values = self._frame.values(index, start, count)
             columns.append(values if convert is None else map(convert, values))
         return list(zip(*columns))
+
+
+def _public_name(name: str) -> str:
+    return name.replace("[us]", "").replace("pg_uuid", "uuid").replace("pg_numeric", "decimal")
 
 
 def _date(ms: int) -> datetime.date | int:
@@ -60,8 +65,7 @@ def _interval(text: str) -> datetime.timedelta:
 
 
 _SCALARS: dict[str, Convert] = {
-    "timestamp[us]": datetime.datetime.fromisoformat,
-    "timestamptz[us]": datetime.datetime.fromisoformat,
+    "pg_numeric": Decimal,
     "interval[us]": _interval,
     "timestamp": datetime_of_ms,
     "date": _date,

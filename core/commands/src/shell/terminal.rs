@@ -7,8 +7,7 @@ use wellhead::Result;
 use wellhead::streams::expr::{Bound, col};
 use wellhead::streams::logical::SqlType;
 use wellhead::streams::{Chunk, Schema, Type};
-use wellhead_session::Notice;
-use wellhead_session::RowSink;
+use wellhead_session::{Notice, RowSink};
 use wellhead_sql::Postgres;
 use wellhead_sql::typing::Typed;
 
@@ -100,7 +99,9 @@ fn times_as_text(chunk: &Chunk, types: &[SqlType]) -> Result<Chunk> {
             (Type::Timestamp, Some(SqlType::Date)) => {
                 convert(SqlType::Date, &SqlType::String)?.expr
             }
-            (Type::Timestamp, _) => convert(SqlType::Timestamp, &SqlType::PgTimestampTz)?.expr,
+            (Type::Timestamp, _) => {
+                column.clone().cast(Type::Micros { is_instant: true }).cast(Type::String)
+            }
             // An array, a struct or a map with times.
             _ => column.cast(ty.clone()),
         };

@@ -10,8 +10,7 @@ use parquet::file::properties::WriterProperties;
 use serde::Deserialize;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
-use wellhead_session::Notice;
-use wellhead_session::RowSink;
+use wellhead_session::{Notice, RowSink};
 use wellhead_streams::arrow::arrow_array::{ArrayRef, RecordBatch, StringArray};
 use wellhead_streams::arrow::arrow_schema::Schema;
 use wellhead_streams::chunk::kernel;
@@ -81,7 +80,7 @@ impl<'a> Export<'a> {
     }
 
     fn write_parquet(&mut self, chunk: &Chunk) -> Result<()> {
-        let batch = with_time_types(chunk, &self.types)?;
+        let batch = with_arrow_types(chunk, &self.types)?;
         let writer = match &mut self.parquet {
             Some(writer) => writer,
             none => {
@@ -167,18 +166,18 @@ impl RowSink for Export<'_> {
     }
 }
 
-/// Converts the dates and timestamps that a chunk has as text to Arrow's types.
-fn with_time_types(chunk: &Chunk, types: &[SqlType]) -> Result<RecordBatch> {
+/// Converts narrow integers, numerics, and the dates that a chunk has as text, to Arrow's types.
+fn with_arrow_types(chunk: &Chunk, types: &[SqlType]) -> Result<RecordBatch> {
     let (mut fields, mut columns) = (chunk.schema.arrow().fields().to_vec(), chunk.columns.clone());
     for (at, (field, ty)) in chunk.schema.fields().iter().zip(types).enumerate() {
         let physical = match ty {
-            SqlType::PgTimestamp | SqlType::PgTimestampTz => columns[at].clone(),
+            SqlType::SmallInt | SqlType::Integer | SqlType::Numeric => columns[at].clone(),
             SqlType::Date => {
                 Bound::new(&col(&field.name).cast(Type::Timestamp), &chunk.schema)?.eval(chunk)?
             }
             _ => continue,
         };
-        columns[at] = ty.export(&physical)?;
+        columns[at] = ty.export_to_file(&physical)?;
         fields[at] = Arc::new(fields[at].as_ref().clone().with_data_type(ty.arrow()));
     }
     RecordBatch::try_new(Arc::new(Schema::new(fields)), columns).map_err(kernel)

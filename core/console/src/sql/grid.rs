@@ -7,8 +7,7 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use wellhead_base::Result;
-use wellhead_session::Notice;
-use wellhead_session::RowSink;
+use wellhead_session::{Notice, RowSink};
 use wellhead_streams::array::{Array, AsArray, Float64Type};
 use wellhead_streams::format::write_json;
 use wellhead_streams::logical::SqlType;
@@ -104,8 +103,8 @@ impl RowSink for Grid<'_> {
         let shown = self.select_list.clone().unwrap_or_else(|| (0..chunk.schema.len()).collect());
         let column = |at: &usize| {
             let Field { name, ty } = &chunk.schema.fields()[*at];
-            let logical = self.types.get(*at).filter(|ty| !ty.is_physical());
-            json!({ "name": name, "type": logical.cloned().unwrap_or_else(|| ty.into()) })
+            let logical = self.types.get(*at).map(SqlType::widened).filter(|ty| !ty.is_physical());
+            describe_column(name, &logical.unwrap_or_else(|| ty.into()))
         };
         self.columns = shown.iter().map(column).collect();
         self.changed = true;
@@ -181,6 +180,12 @@ impl RowSink for Grid<'_> {
     }
 }
 
+/// The page has one type for all integers, and one for all exact numbers.
+pub(super) fn describe_column(name: &str, ty: &SqlType) -> serde_json::Value {
+    let ty = ty.widened().to_string().replace("pg_numeric", "decimal");
+    json!({ "name": name, "type": ty })
+}
+
 fn cells(chunk: &Chunk, row: usize) -> Row {
     let columns = chunk.schema.fields().iter().zip(&chunk.columns);
     let cells = columns.map(|(field, column)| {
@@ -191,7 +196,9 @@ fn cells(chunk: &Chunk, row: usize) -> Row {
             ty => {
                 let mut json = Vec::new();
                 write_json(ty, column, row, &mut json);
-                String::from_utf8_lossy(&json).into_owned()
+                let json = String::from_utf8_lossy(&json);
+                let is_time = matches!(ty, Type::Micros { .. });
+                if is_time { json.trim_matches('"').to_owned() } else { json.into_owned() }
             }
         })
     });

@@ -34,7 +34,7 @@ pub fn relations(request: &Request<'_>) -> Result<Value> {
     let relations = found.map(|(entry, kind, _)| {
         // A view's inputs may be hidden from this user.
         let columns = catalog.columns(&entry.name).unwrap_or_default();
-        let columns = columns.iter().map(|(name, ty)| json!({ "name": name, "type": ty }));
+        let columns = columns.iter().map(|(name, ty)| grid::describe_column(name, ty));
         json!({
             "name": entry.name,
             "topic": entry.source.as_ref().map(|source| &source.topic),

@@ -243,14 +243,14 @@ fn a_sum_never_wraps_around() {
     let max = i64::MAX;
     s.is("CREATE STREAM t (g string, n bigint) WITH (partitions = 1)", &[]);
     s.insert("t", &[&format!("a,{max}"), &format!("a,{max}"), "b,1", "b,2"]);
-    for overflowing in [
-        "SELECT g, sum(n) AS n FROM t GROUP BY g",
+    s.is("SELECT sum(n) AS n FROM t WHERE g = 'a'", &[r#"{"n":18446744073709551614}"#]);
+    s.is(
         &format!("SELECT sum(n) - {max} AS n FROM t WHERE g = 'a' AND n > 0 GROUP BY n - 1 + 1"),
-        "SELECT g, sum(n) OVER (PARTITION BY g ORDER BY n) AS n FROM t",
-    ] {
-        let e = s.run(overflowing).expect_err(overflowing);
-        assert!(e.contains("overflow"), "{overflowing}: {e}");
-    }
+        &[&format!(r#"{{"n":{max}}}"#)],
+    );
+    let running = "SELECT g, sum(n) OVER (PARTITION BY g ORDER BY n) AS n FROM t";
+    let e = s.run(running).expect_err(running);
+    assert!(e.contains("overflow"), "{e}");
     s.is("SELECT sum(DISTINCT n) AS n FROM t WHERE g = 'a'", &[&format!(r#"{{"n":{max}}}"#)]);
     let running = "SELECT sum(n) OVER (PARTITION BY g ORDER BY n) AS n FROM t WHERE g = 'b'";
     s.is(&format!("{running} ORDER BY n"), &[r#"{"n":1}"#, r#"{"n":3}"#]);

@@ -3,13 +3,11 @@
 //! A builder has one entry per appended row. An invalid row is either removed (`truncate`) or set
 //! to null (`void`). Arrow's offsets have 32 bits, so appending fails beyond 2 GiB.
 
-use crate::decimal;
-use crate::types::{Field, Type, nested};
+use crate::types::{Field, Type, integers, nested};
+use crate::{Decimal, decimal, numeric};
 use arrow_array::cast::AsArray;
-use arrow_array::types::TimestampMillisecondType;
 use arrow_array::{
-    ArrayRef, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array, PrimitiveArray,
-    StringArray,
+    ArrayRef, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array, StringArray,
 };
 use arrow_buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
 use std::ops::Range;
@@ -25,11 +23,11 @@ pub struct Column {
 
 enum ColumnData {
     Bool(Vec<bool>),
-    /// Int and Timestamp.
+    /// Int and the timestamps.
     Int(Vec<i64>),
     Float(Vec<f64>),
     Decimal(Vec<i128>),
-    /// String, Json and Bytes: offsets starting with 0, and the data.
+    /// String, Json, Bytes and Numeric: offsets starting with 0, and the data.
     Bytes(Vec<i32>, Vec<u8>),
     /// List and Map. The elements of a map are structs of key and value.
     List(Vec<i32>, Box<Column>),
@@ -48,10 +46,14 @@ impl Column {
         };
         let data = match ty {
             Type::Bool => ColumnData::Bool(Vec::with_capacity(rows)),
-            Type::Int | Type::Timestamp => ColumnData::Int(Vec::with_capacity(rows)),
+            Type::Int | Type::Timestamp | Type::Micros { .. } => {
+                ColumnData::Int(Vec::with_capacity(rows))
+            }
             Type::Float => ColumnData::Float(Vec::with_capacity(rows)),
             Type::Decimal { .. } => ColumnData::Decimal(Vec::with_capacity(rows)),
-            Type::String | Type::Json | Type::Bytes => ColumnData::Bytes(ends(), Vec::new()),
+            Type::String | Type::Json | Type::Bytes | Type::Numeric => {
+                ColumnData::Bytes(ends(), Vec::new())
+            }
             Type::List(of) => ColumnData::List(ends(), Box::new(Column::new(of, 0))),
             Type::Map(key, value) => {
                 let entry = vec![
@@ -105,7 +107,7 @@ impl Column {
         }
         self.valid.push(true);
     }
-    /// Appends an int, or a timestamp in milliseconds.
+    /// Appends an int, or a timestamp in its type's unit.
     #[inline]
     pub fn int(&mut self, x: i64) {
         match &mut self.data {
@@ -113,6 +115,17 @@ impl Column {
             _ => unreachable!("an integer for a column of {}", self.ty),
         }
         self.valid.push(true);
+    }
+    /// Appends a time that is a number of units, of which `per_ms` make a millisecond. It drops the
+    /// digits that the column lacks.
+    pub fn time(&mut self, units: i64, per_ms: i64) -> Result<(), String> {
+        let own_per_ms = if matches!(self.ty, Type::Micros { .. }) { 1000 } else { 1 };
+        let time = match per_ms / own_per_ms {
+            0 => units.checked_mul(own_per_ms / per_ms),
+            finer => Some(units.div_euclid(finer)),
+        };
+        self.int(time.ok_or_else(|| format!("{units} is out of range for a timestamp"))?);
+        Ok(())
     }
     pub fn ints(&mut self, values: &[i64]) {
         let ColumnData::Int(v) = &mut self.data else {
@@ -138,12 +151,15 @@ impl Column {
         }
         self.valid.push(true);
     }
-    /// Parses and appends a decimal. It must fit exactly; nothing is rounded.
+    /// Parses and appends a decimal or a numeric. It must fit exactly; nothing is rounded.
     pub fn decimal_text(&mut self, text: &[u8]) -> Result<(), String> {
-        let Type::Decimal { precision, scale } = self.ty else {
-            unreachable!("a decimal for a column of {}", self.ty)
-        };
         let shown = || super::quoted(&String::from_utf8_lossy(text));
+        let Type::Decimal { precision, scale } = self.ty else {
+            assert_eq!(self.ty, Type::Numeric, "only these have decimal text");
+            let value = std::str::from_utf8(text).ok().and_then(Decimal::parse);
+            let value = value.ok_or_else(|| format!("{} is not a number of 38 digits", shown()))?;
+            return Ok(self.bytes(&numeric::encode(value))?);
+        };
         match decimal::read(text, scale) {
             Err(decimal::ParseError::NotANumber) => Err(format!("{} is not a number", shown())),
             Ok((_, false)) => Err(format!("{} has more than {scale} decimal places", shown())),
@@ -302,15 +318,12 @@ impl Column {
             (ColumnData::Bool(v), _) => {
                 Arc::new(BooleanArray::new(BooleanBuffer::from(v.as_slice()), nulls))
             }
-            (ColumnData::Int(v), Type::Timestamp) => {
-                Arc::new(PrimitiveArray::<TimestampMillisecondType>::new(v.into(), nulls))
-            }
-            (ColumnData::Int(v), _) => Arc::new(Int64Array::new(v.into(), nulls)),
+            (ColumnData::Int(v), ty) => integers::typed(Int64Array::new(v.into(), nulls), ty),
             (ColumnData::Float(v), _) => Arc::new(Float64Array::new(v.into(), nulls)),
             (ColumnData::Decimal(v), ty) => {
                 Arc::new(Decimal128Array::new(v.into(), nulls).with_data_type(ty.arrow()))
             }
-            (ColumnData::Bytes(ends, bytes), Type::Bytes) => {
+            (ColumnData::Bytes(ends, bytes), Type::Bytes | Type::Numeric) => {
                 Arc::new(BinaryArray::new(offsets(ends), Buffer::from_vec(bytes), nulls))
             }
             (ColumnData::Bytes(ends, bytes), _) => {

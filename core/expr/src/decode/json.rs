@@ -5,7 +5,9 @@
 use super::scan::Scanner;
 use super::{Column, base64_text};
 use crate::calendar;
+use crate::postgres::timestamp;
 use crate::types::Type;
+use std::borrow::Cow;
 
 /// The powers of ten that scale a mantissa of up to 15 digits.
 pub const POWERS: [f64; 16] =
@@ -41,12 +43,20 @@ pub fn value(text: &[u8], escaped: bool, column: &mut Column) -> Result<(), Stri
             })?;
             column.int(ms);
         }
+        Type::Micros { .. } if number => {
+            let time = timestamp::of_millis(text);
+            column.int(time.ok_or_else(|| mismatch(text, "a time in milliseconds"))?);
+        }
+        Type::Micros { .. } if first == b'"' => {
+            let time = timestamp::parse_stored(&unquote(text, escaped)?);
+            column.int(time.ok_or_else(|| mismatch(text, "a timestamp"))?);
+        }
         Type::Float if number => {
             column.float(float(text).ok_or_else(|| mismatch(text, "within a double's range"))?);
         }
-        Type::Decimal { .. } if number => column.decimal_text(text)?,
+        Type::Decimal { .. } | Type::Numeric if number => column.decimal_text(text)?,
         // Producers often write decimals as strings to preserve their digits.
-        Type::Decimal { .. } if first == b'"' => {
+        Type::Decimal { .. } | Type::Numeric if first == b'"' => {
             column.decimal_text(unquote(text, escaped)?.as_bytes())?;
         }
         Type::Bool if matches!(first, b't' | b'f') => column.bool(first == b't'),
@@ -173,15 +183,17 @@ fn string(text: &[u8], escaped: bool, column: &mut Column) -> Result<(), String>
 }
 
 /// The unescaped content of a JSON string.
-fn unquote(text: &[u8], escaped: bool) -> Result<String, String> {
+#[inline]
+fn unquote(text: &[u8], escaped: bool) -> Result<Cow<'_, str>, String> {
     let inner = &text[1..text.len() - 1];
-    let mut bytes = Vec::with_capacity(inner.len());
-    if escaped {
+    let content = if escaped {
+        let mut bytes = Vec::with_capacity(inner.len());
         unescape(inner, &mut bytes)?;
+        String::from_utf8(bytes).ok().map(Cow::Owned)
     } else {
-        bytes.extend_from_slice(inner);
-    }
-    String::from_utf8(bytes).map_err(|_| "not UTF-8".to_owned())
+        std::str::from_utf8(inner).ok().map(Cow::Borrowed)
+    };
+    content.ok_or_else(|| "not UTF-8".to_owned())
 }
 
 /// Appends a string's unescaped content. Escapes must be well-formed; an unpaired surrogate is an

@@ -9,6 +9,7 @@
 //! - String to JSON requires valid JSON.
 
 mod nested;
+mod numeric;
 
 pub(crate) use nested::write_json;
 
@@ -17,7 +18,8 @@ use super::eval::{Kernel, NumberArg, decimal_column, int_column, strict};
 use super::{datetime, json};
 use crate::chunk::kernel as arrow_error;
 use crate::decimal;
-use crate::types::Type;
+use crate::postgres::timestamp;
+use crate::types::{Type, integers};
 use arrow_array::builder::StringBuilder;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type};
@@ -61,7 +63,8 @@ fn texts(a: &StringArray, of: bool) -> impl Iterator<Item = Option<Cow<'_, str>>
 }
 
 pub(crate) fn kernel(from: &Type, to: &Type) -> Result<Kernel> {
-    Ok(Fallible::Cast(to.to_string()).check(unchecked(from, to)?, vec![from.clone()]))
+    let name = if *to == Type::Numeric { "numeric".to_owned() } else { to.to_string() };
+    Ok(Fallible::Cast(name).check(unchecked(from, to)?, vec![from.clone()]))
 }
 
 fn unchecked(from: &Type, to: &Type) -> Result<Kernel> {
@@ -70,7 +73,8 @@ fn unchecked(from: &Type, to: &Type) -> Result<Kernel> {
     if to.is_nested() {
         return nested::kernel(from, to)?.ok_or_else(none);
     }
-    if let Some(kernel) = exact_kernel(from, to) {
+    let special = numeric::kernel(from, to).or_else(|| micros_kernel(from, to));
+    if let Some(kernel) = special.or_else(|| exact_kernel(from, to)) {
         return Ok(kernel);
     }
     if let Some(convert) = column_cast(from, to) {
@@ -186,6 +190,28 @@ fn column_cast(from: &Type, to: &Type) -> Option<ColumnCast> {
         _ => return None,
     };
     Some(convert)
+}
+
+/// Casts to timestamps with microseconds, and from them to other timestamps. All are in UTC.
+fn micros_kernel(from: &Type, to: &Type) -> Option<Kernel> {
+    let convert: fn(&ArrayRef) -> Int64Array = match (from, to) {
+        (Type::String, Type::Micros { .. }) => {
+            |a| texts(a.as_string(), false).map(|s| timestamp::parse_stored(&s?)).collect()
+        }
+        (Type::Json, Type::Micros { .. }) => {
+            |a| texts(a.as_string(), true).map(|s| timestamp::parse_stored(&s?)).collect()
+        }
+        (Type::Timestamp, Type::Micros { .. }) => {
+            |a| integers::as_ints(a).unary_opt(|ms| ms.checked_mul(1000))
+        }
+        (Type::Micros { .. }, Type::Timestamp) => {
+            |a| integers::as_ints(a).unary(|micros| micros.div_euclid(1000))
+        }
+        (Type::Micros { .. }, Type::Micros { .. }) => |a| integers::as_ints(a),
+        _ => return None,
+    };
+    let to = to.clone();
+    Some(Arc::new(move |args, _| Ok(integers::typed(convert(args[0].array()), &to))))
 }
 
 /// Converts a column to unscaled decimal values.
@@ -310,6 +336,16 @@ pub(crate) fn write_value(
                 return false;
             }
             out.push_str(quote);
+        }
+        Type::Micros { is_instant } => {
+            let mut text = Vec::new();
+            timestamp::write_stored(integers::values(a)[row], *is_instant, quoted, &mut text);
+            out.extend(text.into_iter().map(char::from));
+        }
+        Type::Numeric => {
+            let mut text = Vec::new();
+            crate::numeric::write(a, row, &mut text);
+            out.extend(text.into_iter().map(char::from));
         }
         Type::List(of) => {
             let items = a.as_list::<i32>().value(row);

@@ -3,6 +3,7 @@
 use super::cast::write_value;
 use super::eval::{Kernel, Value, nulls};
 use crate::failures::{self, FailureKind};
+use crate::numeric;
 use crate::types::Type;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type};
@@ -173,9 +174,13 @@ pub fn invalid_text_state(type_name: &str, text: &str) -> SqlState {
         && text.contains(['-', '/', ':'])
         && text.chars().all(|c| c.is_ascii_digit() || "-/:.+ TZ".contains(c));
 
-    match type_name.split([' ', '(']).next().unwrap_or_default() {
-        "date" | "time" | "timestamp" if is_numeric_time => SqlState::DatetimeFieldOverflow,
-        "date" | "time" | "timestamp" | "interval" => SqlState::InvalidDatetimeFormat,
+    match type_name.split([' ', '(', '[']).next().unwrap_or_default() {
+        "date" | "time" | "timestamp" | "timestamptz" if is_numeric_time => {
+            SqlState::DatetimeFieldOverflow
+        }
+        "date" | "time" | "timestamp" | "timestamptz" | "interval" => {
+            SqlState::InvalidDatetimeFormat
+        }
         "smallint" | "integer" | "int" | "bigint" if text.parse::<i128>().is_ok() => {
             SqlState::NumericValueOutOfRange
         }
@@ -190,6 +195,10 @@ fn is_zero(value: &Value, row: usize) -> bool {
     let (array, i) = (value.array(), value.index(row));
     array.as_primitive_opt::<Int64Type>().is_some_and(|a| a.value(i) == 0)
         || array.as_primitive_opt::<Float64Type>().is_some_and(|a| a.value(i) == 0.0)
+        || array
+            .as_binary_opt::<i32>()
+            .and_then(|a| numeric::decode(a.value(i)))
+            .is_some_and(|d| d.units() == 0)
         || array.as_primitive_opt::<Decimal128Type>().is_some_and(|a| a.value(i) == 0)
 }
 
@@ -198,7 +207,7 @@ fn shown(value: &Value, ty: &Type, row: usize) -> String {
     let written = write_value(value.array(), ty, value.index(row), false, &mut text);
     let mut rest = text.chars().map(|c| if c.is_control() { ' ' } else { c });
     let head: String = rest.by_ref().take(EXAMPLE_CHARS_MAX).collect();
-    let quote = if ty.numeric() { "" } else { "'" };
+    let quote = if ty.numeric() || *ty == Type::Numeric { "" } else { "'" };
     let cut = if written && rest.next().is_none() { "" } else { "..." };
     format!("{quote}{head}{cut}{quote}")
 }

@@ -131,6 +131,9 @@ impl Display for Expr {
                 {
                     return modifiers.write_call(name, value, &args[1..], f);
                 }
+                if let Some((operator, operands)) = functions::checked_call(self) {
+                    return write!(f, "{}", super::call(operator, operands.to_vec()));
+                }
                 if let Some(parameter) = lambda::parameter(self) {
                     return ident(parameter, f);
                 }

@@ -5,9 +5,9 @@ use crate::chunk::{Chunk, kernel};
 use crate::decimal::fits;
 use crate::failures::{self, Failure};
 use crate::limits::{self, HeldBytes, check_size};
-use crate::types::{Type, nested};
+use crate::types::{Type, integers, nested};
 use arrow_array::cast::AsArray;
-use arrow_array::types::{ArrowPrimitiveType, Int64Type, TimestampMillisecondType};
+use arrow_array::types::{ArrowPrimitiveType, TimestampMillisecondType};
 use arrow_array::{
     Array, ArrayRef, BinaryArray, Datum, Decimal128Array, Int64Array, StringArray, UInt32Array,
     new_null_array,
@@ -469,23 +469,15 @@ impl<'a, N: ArrowNativeType> NumberArg<'a, N> {
     }
 }
 impl<'a> NumberArg<'a, i64> {
-    /// Integers, or the milliseconds of timestamps.
+    /// Integers, or the numbers of timestamps.
     pub fn ints(v: &'a Value) -> NumberArg<'a, i64> {
-        match v.array().as_primitive_opt::<Int64Type>() {
-            Some(a) => NumberArg { values: a.values(), step: v.step() },
-            None => NumberArg::of::<TimestampMillisecondType>(v),
-        }
+        NumberArg { values: integers::values(v.array()), step: v.step() }
     }
 }
 
 /// Builds an int or timestamp column.
 pub(crate) fn int_column(values: Vec<i64>, nulls: Option<NullBuffer>, ty: &Type) -> ArrayRef {
-    let a = Int64Array::new(values.into(), nulls);
-    if *ty == Type::Timestamp {
-        Arc::new(a.reinterpret_cast::<TimestampMillisecondType>())
-    } else {
-        Arc::new(a)
-    }
+    integers::typed(Int64Array::new(values.into(), nulls), ty)
 }
 
 /// Builds a decimal column from unscaled values. Values that exceed the precision become null.

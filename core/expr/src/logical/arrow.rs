@@ -3,7 +3,8 @@
 use super::{Interval, SqlType, time};
 use crate::calendar::{DAY_MS, date_of};
 use crate::chunk::kernel as arrow_error;
-use crate::postgres::{interval, timestamp};
+use crate::numeric;
+use crate::postgres::interval;
 use crate::types::{Type, nested};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{
@@ -12,7 +13,7 @@ use arrow_array::types::{
 };
 use arrow_array::{
     Array, ArrayRef, Int64Array, IntervalMonthDayNanoArray, StringArray, Time64MicrosecondArray,
-    TimestampMicrosecondArray, make_array, new_empty_array,
+    make_array, new_empty_array,
 };
 use arrow_schema::{DataType, FieldRef, IntervalUnit, TimeUnit};
 use std::sync::Arc;
@@ -60,9 +61,21 @@ impl SqlType {
         exported.expect("an empty column has no invalid value").data_type().clone()
     }
 
-    /// Converts a physical column to [`Self::arrow`].
+    /// Converts a physical column to [`Self::arrow`]. A numeric may get another scale that it
+    /// needs.
     pub fn export(&self, physical: &ArrayRef) -> Result<ArrayRef> {
         self.convert(physical, export_scalars)
+    }
+
+    /// Like [`Self::export`] for a file, all of whose batches must have one type.
+    pub fn export_to_file(&self, physical: &ArrayRef) -> Result<ArrayRef> {
+        let exported = self.export(physical)?;
+        if !self.physical().contains(&Type::Numeric) || *exported.data_type() == self.arrow() {
+            return Ok(exported);
+        }
+        let why = "a numeric does not fit the file's numeric(38, 18): round it, or cast it to a \
+                   type such as numeric(38, 4) or text";
+        Err(Error::sql(SqlState::NumericValueOutOfRange, why))
     }
 
     /// Converts the dates and durations of a physical column to strings.
@@ -154,6 +167,9 @@ fn export_scalars(ty: &SqlType, array: &ArrayRef) -> Result<ArrayRef> {
             i32::try_from(ms.div_euclid(DAY_MS)).map_err(|_| invalid(&ms.to_string()))
         })?),
         SqlType::PgUuid => array.clone(),
+        SqlType::Numeric => numeric::export(array),
+        SqlType::SmallInt => cast(array, &DataType::Int16)?,
+        SqlType::Integer => cast(array, &DataType::Int32)?,
         SqlType::Duration => cast(array, &DURATION)?,
         SqlType::FractionalDuration => {
             let ms = cast(array, &DataType::Float64)?;
@@ -166,12 +182,6 @@ fn export_scalars(ty: &SqlType, array: &ArrayRef) -> Result<ArrayRef> {
             let all: Result<Time64MicrosecondArray> =
                 texts()?.iter().map(|text| text.map(one).transpose()).collect();
             Arc::new(all?)
-        }
-        SqlType::PgTimestamp | SqlType::PgTimestampTz => {
-            let one = |text: &str| timestamp::parse_stored(text).ok_or_else(|| invalid(text));
-            let all: Result<TimestampMicrosecondArray> =
-                texts()?.iter().map(|text| text.map(one).transpose()).collect();
-            Arc::new(all?.with_timezone_opt((*ty == SqlType::PgTimestampTz).then_some("UTC")))
         }
         SqlType::PgInterval => {
             let one = |text: &str| {

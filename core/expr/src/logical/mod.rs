@@ -21,12 +21,19 @@ pub enum SqlType {
     /// An untyped null.
     Null,
     Bool,
+    /// `bigint`.
     Int,
+    /// PostgreSQL's `smallint`: an int whose arithmetic fails beyond 16 bits.
+    SmallInt,
+    /// Its `integer`, likewise with 32 bits.
+    Integer,
     Float,
     Decimal {
         precision: u8,
         scale: u8,
     },
+    /// A `numeric` whose values have their own scales.
+    Numeric,
     String,
     Bytes,
     Timestamp,
@@ -41,7 +48,7 @@ pub enum SqlType {
     FractionalDuration,
     /// A string in the form of [`Interval`].
     Interval,
-    /// The `timestamp` of the dialect `postgres`: a string of [`crate::postgres::timestamp`].
+    /// PostgreSQL's `timestamp`, which has microseconds.
     PgTimestamp,
     /// Its `timestamptz`, likewise.
     PgTimestampTz,
@@ -78,13 +85,16 @@ impl SqlType {
         let child = |ty: &SqlType| Box::new(ty.lower(replace));
         replace(self).unwrap_or_else(|| match self {
             SqlType::Bool => Type::Bool,
-            SqlType::Int | SqlType::Duration => Type::Int,
+            SqlType::Int | SqlType::SmallInt | SqlType::Integer | SqlType::Duration => Type::Int,
             SqlType::Float | SqlType::FractionalDuration => Type::Float,
             &SqlType::Decimal { precision, scale } => Type::Decimal { precision, scale },
             SqlType::String | SqlType::Time | SqlType::Interval => Type::String,
-            SqlType::PgTimestamp | SqlType::PgTimestampTz | SqlType::PgInterval => Type::String,
-            SqlType::PgUuid | SqlType::Null | SqlType::Opaque(_) => Type::String,
+            SqlType::PgInterval | SqlType::PgUuid => Type::String,
+            SqlType::Null | SqlType::Opaque(_) => Type::String,
+            SqlType::PgTimestamp => Type::Micros { is_instant: false },
+            SqlType::PgTimestampTz => Type::Micros { is_instant: true },
             SqlType::Bytes => Type::Bytes,
+            SqlType::Numeric => Type::Numeric,
             SqlType::Timestamp | SqlType::Date => Type::Timestamp,
             SqlType::Json => Type::Json,
             SqlType::List(of) => Type::List(child(of)),
@@ -105,7 +115,10 @@ impl SqlType {
             &Type::Decimal { precision, scale } => SqlType::Decimal { precision, scale },
             Type::String => SqlType::String,
             Type::Bytes => SqlType::Bytes,
+            Type::Numeric => SqlType::Numeric,
             Type::Timestamp => SqlType::Timestamp,
+            Type::Micros { is_instant: false } => SqlType::PgTimestamp,
+            Type::Micros { is_instant: true } => SqlType::PgTimestampTz,
             Type::Json => SqlType::Json,
             Type::List(of) => SqlType::List(child(of)),
             Type::Struct(members) => {
@@ -115,12 +128,12 @@ impl SqlType {
         })
     }
 
-    /// Whether the type has no date, time, interval or UUID at any depth.
+    /// Whether a column of its physical type says all about it, at any depth.
     pub fn is_physical(&self) -> bool {
         match self {
             SqlType::Date | SqlType::Time | SqlType::Interval => false,
-            SqlType::Duration | SqlType::FractionalDuration | SqlType::PgUuid => false,
-            SqlType::PgTimestamp | SqlType::PgTimestampTz | SqlType::PgInterval => false,
+            SqlType::Duration | SqlType::FractionalDuration | SqlType::Numeric => false,
+            SqlType::PgInterval | SqlType::PgUuid | SqlType::SmallInt | SqlType::Integer => false,
             SqlType::List(of) => of.is_physical(),
             SqlType::Map(key, value) => key.is_physical() && value.is_physical(),
             SqlType::Struct(members) => members.iter().all(|(_, ty)| ty.is_physical()),
@@ -129,7 +142,27 @@ impl SqlType {
     }
 
     pub fn is_numeric(&self) -> bool {
-        matches!(self, SqlType::Int | SqlType::Float | SqlType::Decimal { .. })
+        self.is_integer()
+            || matches!(self, SqlType::Float | SqlType::Decimal { .. } | SqlType::Numeric)
+    }
+
+    pub fn is_integer(&self) -> bool {
+        matches!(self, SqlType::SmallInt | SqlType::Integer | SqlType::Int)
+    }
+
+    /// The type with `bigint` for its narrower integers, at any depth.
+    pub fn widened(&self) -> SqlType {
+        match self {
+            SqlType::SmallInt | SqlType::Integer => SqlType::Int,
+            SqlType::List(of) => SqlType::List(Box::new(of.widened())),
+            SqlType::Struct(members) => SqlType::Struct(
+                members.iter().map(|(name, ty)| (name.clone(), ty.widened())).collect(),
+            ),
+            SqlType::Map(key, value) => {
+                SqlType::Map(Box::new(key.widened()), Box::new(value.widened()))
+            }
+            other => other.clone(),
+        }
     }
 }
 

@@ -1,11 +1,12 @@
 //! Timestamps with microseconds, from the year 1 to 9999.
 //!
-//! A column stores them as text of a fixed width, which sorts by time and which any reader of JSON
+//! A record has them as text of a fixed width, which sorts by time and which any reader of JSON
 //! understands: `2024-02-29T12:30:05.250000`, and with a final `Z` for an instant.
 
 use super::named_month;
 use super::zone::{Zone, offset_text};
-use crate::calendar::{date_of, days_in, days_of};
+use crate::calendar::{self, date_of, days_in, days_of};
+use crate::decimal;
 use crate::logical::time;
 
 pub const SECOND: i64 = 1_000_000;
@@ -105,13 +106,38 @@ pub fn parse_instant(text: &str, zone: Zone) -> Option<i64> {
     written.unwrap_or(zone).to_instant(local)
 }
 
-/// Reads a column's text. Other producers may write any ISO 8601 form, or milliseconds.
+/// Reads a record's text. Other producers may write any form that a cast accepts, or milliseconds.
+#[inline]
 pub fn parse_stored(text: &str) -> Option<i64> {
-    parse_instant(text, Zone::UTC).or_else(|| text.parse::<i64>().ok()?.checked_mul(1000))
+    calendar::parse_micros(text)
+        .or_else(|| parse_instant(text, Zone::UTC))
+        .or_else(|| of_millis(text.as_bytes()))
 }
 
-/// A column's text.
+/// The time of a number of milliseconds, which may have a fraction.
+pub fn of_millis(number: &[u8]) -> Option<i64> {
+    decimal::read(number, 3).ok()?.0.try_into().ok()
+}
+
+/// Appends a record's text, in quotes for JSON. A time beyond the year 9999 or before the year 1,
+/// such as a database's infinity, is its number of milliseconds.
+pub fn write_stored(time: i64, is_instant: bool, is_quoted: bool, out: &mut Vec<u8>) {
+    let Some(text) = digits(time) else {
+        return decimal::write_bytes(time.div_euclid(1000).into(), 0, out);
+    };
+    let quote = is_quoted.then_some(b'"');
+    out.extend(quote);
+    out.extend_from_slice(&text[..text.len() - usize::from(!is_instant)]);
+    out.extend(quote);
+}
+
+/// A record's text. None for a time that is out of range.
 pub fn stored_text(time: i64, is_instant: bool) -> Option<String> {
+    let text = digits(time)?;
+    String::from_utf8(text[..text.len() - usize::from(!is_instant)].to_vec()).ok()
+}
+
+fn digits(time: i64) -> Option<[u8; 27]> {
     let (year, month, day) = date_of(in_range(time)?.div_euclid(DAY));
     let mut text = *b"0000-00-00T00:00:00.000000Z";
     let clock = time.rem_euclid(DAY);
@@ -129,7 +155,7 @@ pub fn stored_text(time: i64, is_instant: bool) -> Option<String> {
             (*digit, n) = (b'0' + (n % 10) as u8, n / 10);
         }
     }
-    String::from_utf8(text[..text.len() - usize::from(!is_instant)].to_vec()).ok()
+    Some(text)
 }
 
 /// PostgreSQL's output, or with `is_json` that of `to_json`. Only an instant has a zone.
@@ -160,7 +186,7 @@ pub fn unit(text: &str) -> Option<&'static str> {
 }
 
 /// The length of a unit up to a day.
-pub(super) fn unit_length(unit: &str) -> Option<i64> {
+pub(crate) fn unit_length(unit: &str) -> Option<i64> {
     let units = ["microsecond", "millisecond", "second", "minute", "hour", "day"];
     Some([1, 1000, SECOND, MINUTE, HOUR, DAY][units.iter().position(|u| *u == unit)?])
 }

@@ -48,6 +48,9 @@ impl Type {
             "string" | "str" | "text" | "varchar" | "utf8" | "uuid" => Type::String,
             "bytes" | "binary" | "bytea" | "varbinary" | "blob" => Type::Bytes,
             "timestamp" | "timestamp[ms]" | "timestamp_ltz" | "datetime" => Type::Timestamp,
+            "timestamp[us]" => Type::Micros { is_instant: false },
+            "timestamptz[us]" => Type::Micros { is_instant: true },
+            "pg_numeric" => Type::Numeric,
             "json" => Type::Json,
             _ => {
                 return Err(Error::sql(
@@ -81,10 +84,10 @@ impl SqlType {
         let words: Vec<_> = words.filter(|w| !w.bytes().all(|b| b.is_ascii_digit())).collect();
         Ok(match words[..] {
             ["null"] => SqlType::Null,
-            ["timestamp[us]"] => SqlType::PgTimestamp,
-            ["timestamptz[us]"] => SqlType::PgTimestampTz,
             ["interval[us]"] => SqlType::PgInterval,
             ["pg_uuid"] => SqlType::PgUuid,
+            ["pg_smallint"] => SqlType::SmallInt,
+            ["pg_integer"] => SqlType::Integer,
             ["date"] => SqlType::Date,
             ["time"] | ["time", "without", "time", "zone"] => SqlType::Time,
             ["timestamptz" | "timestamp_ntz"]
@@ -113,7 +116,10 @@ impl fmt::Display for Type {
             Type::String => "string",
             Type::Bytes => "bytes",
             Type::Timestamp => "timestamp",
+            Type::Micros { is_instant: false } => "timestamp[us]",
+            Type::Micros { is_instant: true } => "timestamptz[us]",
             Type::Json => "json",
+            Type::Numeric => "pg_numeric",
             Type::Decimal { precision, scale } => return write!(f, "decimal({precision},{scale})"),
             Type::List(of) => return write!(f, "list<{of}>"),
             Type::Struct(_) => return SqlType::from(self).fmt(f),
@@ -144,10 +150,10 @@ impl fmt::Display for SqlType {
             SqlType::Duration => f.write_str("interval day to second"),
             SqlType::FractionalDuration => f.write_str("interval day to microsecond"),
             SqlType::Interval => f.write_str("interval"),
-            SqlType::PgTimestamp => f.write_str("timestamp[us]"),
-            SqlType::PgTimestampTz => f.write_str("timestamptz[us]"),
             SqlType::PgInterval => f.write_str("interval[us]"),
             SqlType::PgUuid => f.write_str("pg_uuid"),
+            SqlType::SmallInt => f.write_str("pg_smallint"),
+            SqlType::Integer => f.write_str("pg_integer"),
             SqlType::List(of) => write!(f, "list<{of}>"),
             SqlType::Struct(members) => write_struct(members, f),
             SqlType::Map(key, value) => write!(f, "map<{key}, {value}>"),

@@ -22,15 +22,7 @@ pub(super) fn writer(fields: &[Field]) -> frame::FramedEncoder {
 
 /// Replaces json with string, which has the same Arrow layout.
 fn text(ty: &Type) -> Type {
-    match ty {
-        Type::Json => Type::String,
-        Type::List(of) => Type::List(Box::new(text(of))),
-        Type::Map(key, value) => Type::Map(key.clone(), Box::new(text(value))),
-        Type::Struct(members) => {
-            Type::Struct(members.iter().map(|m| Field::new(&m.name, text(&m.ty))).collect())
-        }
-        ty => ty.clone(),
-    }
+    ty.map_scalars(&|ty| if *ty == Type::Json { Type::String } else { ty.clone() })
 }
 fn struct_schema(fields: &[Field], optional: bool) -> Value {
     let member = |f: &Field| {
@@ -47,6 +39,7 @@ fn schema(ty: &Type) -> Value {
         Type::Bool => plain("boolean"),
         Type::Int => plain("int64"),
         Type::Float => plain("double"),
+        Type::Numeric => unreachable!("only a format without a schema writes it"),
         // `JsonConverter` accepts a number as well as base64.
         Type::Decimal { precision, scale } => json!({
             "type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "version": 1,
@@ -56,7 +49,12 @@ fn schema(ty: &Type) -> Value {
                 "connect.decimal.precision": precision.to_string(),
             },
         }),
-        Type::String | Type::Json => plain("string"),
+        // Connect's own timestamps have only milliseconds.
+        Type::Micros { is_instant: true } => json!({
+            "type": "string", "name": "io.debezium.time.ZonedTimestamp", "version": 1,
+            "optional": true,
+        }),
+        Type::String | Type::Json | Type::Micros { is_instant: false } => plain("string"),
         Type::Bytes => plain("bytes"),
         Type::Timestamp => {
             json!({

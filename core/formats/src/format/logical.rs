@@ -3,8 +3,7 @@
 //! The column's declared type selects the conversion. A column of the underlying type (`int` for a
 //! date, `bytes` for a decimal) gets the raw value.
 
-use super::Column;
-use super::text;
+use super::{Column, text};
 use data_encoding::HEXLOWER;
 use wellhead_expr::calendar::{self, DAY_MS, INFINITY_MS, NEGATIVE_INFINITY_MS};
 use wellhead_expr::postgres::interval::Interval;
@@ -107,9 +106,9 @@ impl LogicalType {
     pub fn converts_to(self, ty: &Type) -> bool {
         match self {
             LogicalType::Date | LogicalType::Timestamp { .. } | LogicalType::Time { .. } => {
-                matches!(ty, Type::Timestamp | Type::String)
+                matches!(ty, Type::Timestamp | Type::Micros { .. } | Type::String)
             }
-            LogicalType::IsoTimestamp => *ty == Type::Timestamp,
+            LogicalType::IsoTimestamp => matches!(ty, Type::Timestamp | Type::Micros { .. }),
             LogicalType::Decimal { .. } | LogicalType::VariableDecimal => {
                 ty.numeric() || *ty == Type::String
             }
@@ -127,6 +126,16 @@ impl LogicalType {
                 column.int(self.millis(raw).ok_or("the value is not a valid time")?);
                 Ok(())
             }
+            Type::Micros { .. } => match (self, raw) {
+                (
+                    LogicalType::Timestamp { per_ms } | LogicalType::Time { per_ms },
+                    RawValue::Int(units),
+                ) => column.time(units, per_ms),
+                (_, RawValue::Text(text)) if let Some(time) = timestamp::parse_stored(text) => {
+                    column.time(time, 1000)
+                }
+                _ => column.time(self.millis(raw).ok_or("the value is not a valid time")?, 1),
+            },
             Type::Int => {
                 let digits = self.text(raw)?;
                 let whole = digits.split_once('.').filter(|(_, f)| f.bytes().all(|d| d == b'0'));

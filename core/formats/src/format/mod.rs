@@ -55,9 +55,7 @@ pub use time_unit::TimeUnit;
 pub use wellhead_expr::decode::{Column, from_json};
 
 use crate::registry::SchemaKind;
-use arrow_array::{
-    Array, ArrayRef, cast::AsArray, types::Int64Type, types::TimestampMillisecondType,
-};
+use arrow_array::{Array, ArrayRef};
 use base64::Engine;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -221,6 +219,14 @@ impl Format {
     }
     /// Creates an encoder for `fields`.
     pub fn encoder(&self, fields: &[Field]) -> Result<Box<dyn Encoder>> {
+        let has_text = matches!(
+            self,
+            Format::Json | Format::Text | Format::Csv { .. } | Format::Inferred { .. }
+        );
+        if !has_text && let Some(field) = fields.iter().find(|f| f.ty.contains(&Type::Numeric)) {
+            return Err(needs_scale(&field.name));
+        }
+
         Ok(match self {
             Format::Raw => Box::new(raw::RawCodec::new(fields)?),
             Format::Text => Box::new(text::TextCodec::new(fields)?),
@@ -305,6 +311,12 @@ impl Format {
                 of.is_json()
             }
             _ => false,
+        }
+    }
+    fn is_text(&self) -> bool {
+        match self {
+            Format::Inferred { of, .. } => of.is_text(),
+            other => *other == Format::Text,
         }
     }
     fn avro_schema(&self) -> Result<Option<avro::Schema>> {
@@ -445,12 +457,21 @@ fn check_columns(fields: &[Field], columns: &[ArrayRef]) -> Result<usize> {
     Ok(rows)
 }
 
+fn needs_scale(column: &str) -> Error {
+    Error::invalid_arg(format!(
+        "this format needs a scale for the numeric column \"{column}\": cast it to a type such as \
+         numeric(20, 4)"
+    ))
+}
+
 /// The numbers of a column of integers or timestamps.
 fn integers(column: &ArrayRef) -> &[i64] {
-    match column.data_type() {
-        arrow_schema::DataType::Int64 => column.as_primitive::<Int64Type>().values(),
-        _ => column.as_primitive::<TimestampMillisecondType>().values(),
-    }
+    wellhead_expr::types::integers::values(column)
+}
+
+/// How many units of a timestamp's number make a millisecond.
+fn units_per_ms(ty: &Type) -> i64 {
+    if matches!(ty, Type::Micros { .. }) { 1000 } else { 1 }
 }
 
 /// Checks that `text` is exactly one JSON value.

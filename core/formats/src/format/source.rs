@@ -6,6 +6,7 @@ use super::inferred::{self, MisfitGuard};
 use super::input_check::{InputCheck, Probe};
 use super::json::Members;
 use super::source_schema::SourceSchema;
+use super::text::TextCodec;
 use super::{Decoded, Decoder, Format, NULL_KEY, Registered, time_unit};
 use std::sync::Arc;
 use wellhead_base::Result;
@@ -74,6 +75,7 @@ impl SourceDecoder {
                     })
                 }
                 Some(_) => Box::new(json()),
+                None if source.key_format.is_text() => Box::new(TextCodec::for_key(fields)?),
                 None => source.key_format.decoder(fields)?,
             })
         };

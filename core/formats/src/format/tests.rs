@@ -2,6 +2,7 @@
 
 use super::*;
 use arrow_array::StringArray;
+use arrow_array::cast::AsArray;
 
 /// One value of a column as JSON, so that columns can be compared with what serde_json reads. Bytes
 /// are base64, and json is read again.
@@ -11,7 +12,8 @@ pub(super) fn cell(ty: &Type, column: &ArrayRef, row: usize) -> serde_json::Valu
     }
     match ty {
         Type::Bool => column.as_boolean().value(row).into(),
-        Type::Int | Type::Timestamp => integers(column)[row].into(),
+        Type::Int | Type::Timestamp | Type::Micros { .. } => integers(column)[row].into(),
+        Type::Numeric => unreachable!("no test has it"),
         Type::Float => column.as_primitive::<arrow_array::types::Float64Type>().value(row).into(),
         Type::Decimal { scale, .. } => {
             let units = column.as_primitive::<arrow_array::types::Decimal128Type>().value(row);

@@ -1,4 +1,5 @@
-//! The text format: one column as UTF-8 text. A leading byte-order mark is ignored.
+//! The text format: one column as UTF-8 text. A leading byte-order mark is ignored, except in the
+//! string of a key, whose bytes are its identity.
 
 use super::rows::RowBuilder;
 use super::{Decoded, Decoder, Encoder, check_single_field, json, single_column};
@@ -10,18 +11,25 @@ use std::io::Write;
 use std::sync::Arc;
 use wellhead_base::Result;
 pub(super) use wellhead_expr::decode::text::read;
+use wellhead_expr::postgres::timestamp;
 use wellhead_expr::types::{Field, Type};
-use wellhead_expr::{calendar, decimal};
+use wellhead_expr::{calendar, decimal, numeric};
 
 pub(super) struct TextCodec {
     fields: Vec<Field>,
+    keeps_mark: bool,
 }
 impl TextCodec {
     pub fn new(fields: &[Field]) -> Result<TextCodec> {
         if !matches!(
             fields,
             [Field {
-                ty: Type::Decimal { .. } | Type::List(_) | Type::Struct(_) | Type::Map(..),
+                ty: Type::Numeric
+                    | Type::Decimal { .. }
+                    | Type::Micros { .. }
+                    | Type::List(_)
+                    | Type::Struct(_)
+                    | Type::Map(..),
                 ..
             }]
         ) {
@@ -31,13 +39,22 @@ impl TextCodec {
                 &[Type::String, Type::Int, Type::Float, Type::Bool, Type::Timestamp, Type::Json],
             )?;
         }
-        Ok(TextCodec { fields: fields.to_vec() })
+        Ok(TextCodec { fields: fields.to_vec(), keeps_mark: false })
+    }
+
+    pub fn for_key(fields: &[Field]) -> Result<TextCodec> {
+        let keeps_mark = matches!(fields, [Field { ty: Type::String, .. }]);
+        Ok(TextCodec { keeps_mark, ..TextCodec::new(fields)? })
+    }
+
+    fn content<'a>(&self, payload: &'a [u8]) -> &'a [u8] {
+        if self.keeps_mark { payload } else { super::strip_bom(payload) }
     }
 }
 impl Decoder for TextCodec {
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
         if let [Field { ty: Type::String, .. }] = self.fields[..]
-            && let Some(column) = strings(payloads)
+            && let Some(column) = strings(self, payloads)
         {
             return Decoded { columns: vec![Arc::new(column)], bad: Vec::new(), stop: None };
         }
@@ -50,7 +67,7 @@ impl Decoder for TextCodec {
                     let _: () = column.null();
                     Ok(())
                 }
-                (Some(bytes), Some(column)) => match std::str::from_utf8(super::strip_bom(bytes)) {
+                (Some(bytes), Some(column)) => match std::str::from_utf8(self.content(bytes)) {
                     Ok(text) => read(text, column),
                     Err(e) => Err(super::not_utf8(&e)),
                 },
@@ -64,12 +81,12 @@ impl Decoder for TextCodec {
 
 /// Decodes strings, the usual record key, with one UTF-8 check for the whole column. Returns `None`
 /// if a payload is invalid or the column is too long, so that the row path reports which one.
-fn strings(payloads: &[Option<&[u8]>]) -> Option<StringArray> {
+fn strings(codec: &TextCodec, payloads: &[Option<&[u8]>]) -> Option<StringArray> {
     let size: usize = payloads.iter().flatten().map(|bytes| bytes.len()).sum();
     i32::try_from(size).ok()?;
     let mut data = Vec::with_capacity(size);
     let ends = payloads.iter().map(|payload| {
-        data.extend_from_slice(super::strip_bom(payload.unwrap_or_default()));
+        data.extend_from_slice(codec.content(payload.unwrap_or_default()));
         data.len() as i32
     });
     let offsets = OffsetBuffer::new(std::iter::once(0).chain(ends).collect());
@@ -121,10 +138,14 @@ pub(super) fn write(ty: &Type, column: &ArrayRef, row: usize, out: &mut Vec<u8>)
         Type::Decimal { scale, .. } => {
             decimal::write_bytes(column.as_primitive::<Decimal128Type>().value(row), *scale, out);
         }
+        Type::Numeric => numeric::write(column, row, out),
         Type::Bool => {
             out.extend_from_slice(if column.as_boolean().value(row) { b"true" } else { b"false" });
         }
         Type::Timestamp => calendar::write(super::integers(column)[row], out),
+        Type::Micros { is_instant } => {
+            timestamp::write_stored(super::integers(column)[row], *is_instant, false, out);
+        }
         Type::List(_) | Type::Struct(_) | Type::Map(..) => json::write_value(ty, column, row, out),
     }
 }

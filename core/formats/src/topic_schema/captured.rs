@@ -1,7 +1,7 @@
 //! Reads the columns of a captured table from the Connect schemas in Debezium's JSON.
 //!
 //! Where a natural type would reject or merge some of the database's values, the column is a
-//! string: for a decimal without a scale or of over 38 digits, and for a key with microseconds.
+//! string: for a decimal without a scale or of over 38 digits, and for a key with nanoseconds.
 
 use super::SqlType;
 use crate::format::LOGICAL_PACKAGES;
@@ -58,10 +58,7 @@ impl CapturedTable {
         let all = fields(&key).filter(|(name, _)| !is_in(row, *name)).chain(fields(row));
         let columns = all.map(|(name, schema)| {
             let (ty, is_key) = (type_of(schema), is_in(&key, name));
-            let is_finer = matches!(
-                logical_name(schema),
-                "MicroTimestamp" | "NanoTimestamp" | "ZonedTimestamp" | "IsoTimestamp"
-            );
+            let is_finer = logical_name(schema) == "NanoTimestamp";
             (name.to_owned(), if is_key && is_finer { SqlType::String } else { ty }, is_key)
         });
         Ok(columns.collect())
@@ -87,8 +84,10 @@ fn logical_name(schema: &Value) -> &str {
 fn type_of(schema: &Value) -> SqlType {
     match (logical_name(schema), schema["type"].as_str().unwrap_or_default()) {
         ("Date" | "IsoDate", _) => SqlType::Date,
-        ("Timestamp" | "MicroTimestamp" | "NanoTimestamp", _) => SqlType::Timestamp,
-        ("ZonedTimestamp" | "IsoTimestamp", _) => SqlType::Timestamp,
+        ("Timestamp" | "MicroTimestamp" | "NanoTimestamp" | "IsoTimestamp", _) => {
+            SqlType::PgTimestamp
+        }
+        ("ZonedTimestamp", _) => SqlType::PgTimestampTz,
         ("Time" | "MicroTime", _) => SqlType::Time,
         ("Interval" | "MicroDuration", _) => SqlType::PgInterval,
         ("Uuid", _) => SqlType::PgUuid,
@@ -96,7 +95,9 @@ fn type_of(schema: &Value) -> SqlType {
         ("Json", _) => SqlType::Json,
         ("VariableScaleDecimal" | "NanoTime", _) | (_, "string") => SqlType::String,
         (_, "boolean") => SqlType::Bool,
-        (_, "int8" | "int16" | "int32" | "int64") => SqlType::Int,
+        (_, "int8" | "int16") => SqlType::SmallInt,
+        (_, "int32") => SqlType::Integer,
+        (_, "int64") => SqlType::Int,
         (_, "float" | "double") => SqlType::Float,
         (_, "bytes") => SqlType::Bytes,
         (_, "array") => SqlType::List(Box::new(type_of(&schema["items"]))),

@@ -89,10 +89,11 @@ impl Cascade<'_> {
         if !self.has_redefined_input(old) {
             return Ok(old.clone());
         }
-        if !old.has_classic_query() {
+        let changed = old.uses.iter().find(|name| !self.only_gains_columns(name));
+        let keeps_plan = changed.is_none() && old.has_earlier_types() && !old.is_sink();
+        if !old.has_classic_query() && !keeps_plan {
             return self.compile(old, &parse_stored(&old.statement)?, &Files::new(), false);
         }
-        let changed = old.uses.iter().find(|name| !self.only_gains_columns(name));
         changed.map_or(Ok(old.clone()), |input| {
             Err(Error::invalid_arg(format!(
                 "it has the classic dialect, which is no longer compiled, and its plan would read \

@@ -12,16 +12,20 @@ use crate::catalog::{
     Adoption, DesiredState, Instances, Job, Object, ObjectId, Relation, Work, to_stored,
     uses_registry,
 };
+use crate::compat::{Typing, with_text_times};
 use crate::protocol::{Execute, random_id};
 use std::collections::BTreeSet;
 use wellhead_base::error::Cause;
 use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_session::identity::is_same_definition;
+use wellhead_sql::SqlType;
+use wellhead_sql::parse::{with_fixed_scale, with_millis};
 use wellhead_sql::syntax::{CreateSink, Parsed, Statement};
+use wellhead_sql::typing::SUM_TYPE;
 use wellhead_streams::plan::{JsonText, NodeOp, Plan, Source};
 use wellhead_streams::sql::memory::parse_size;
 use wellhead_streams::sql::{self, Kind, Options};
-use wellhead_streams::{Format, Scalar, TableColumns, Type, choose_table_columns};
+use wellhead_streams::{Field, Format, Scalar, TableColumns, Type, choose_table_columns};
 use wellhead_streams_sql::{OptimizerVersion, execute_optimized, reads};
 
 /// A query also costs threads and buffers, so tiny budgets must not multiply the queries of a node.
@@ -110,7 +114,8 @@ impl Compiler<'_> {
         let instances = self.instances(&object, job_option("instances"))?;
         let adoption = self.adoption(&object, job_option("application"))?;
 
-        let statement = self.session.with_captured_columns(&statement)?;
+        let mut statement = self.session.with_captured_columns(&statement)?;
+        self.keep_earlier_types(&object.name, &mut statement);
         self.catalog = self.resolve(&statement, self.repeated(&object))?;
         let old_source = self.source_of(&object.name);
         self.catalog.forget(&object.name);
@@ -141,6 +146,28 @@ impl Compiler<'_> {
         })
     }
 
+    /// Release 0.5.0 gave a `numeric` one scale, and milliseconds to the times of all formats but
+    /// JSON. Such a column keeps its type, and with it the bytes of its keys and its readers'
+    /// state.
+    fn keep_earlier_types(&self, name: &str, statement: &mut Statement) {
+        let (Some(old), Statement::Create { columns, .. }) = (self.source_of(name), statement)
+        else {
+            return;
+        };
+        for column in columns {
+            let mut ty = with_fixed_scale(&column.ty);
+            if old.format != Format::Json {
+                ty = with_millis(&ty);
+            }
+
+            let stored = Field::new(&column.name, ty.physical());
+            if ty != column.ty && (old.key.contains(&stored) || old.fields.contains(&stored)) {
+                column.is_instant = ty == SqlType::Timestamp;
+                column.ty = ty;
+            }
+        }
+    }
+
     fn sink(mut self, statement: &CreateSink) -> Result<Compiled> {
         let CreateSink { name, replace, if_not_exists, from, mut with } = statement.clone();
         let Some(mut object) = self.object(&name, replace, if_not_exists)? else {
@@ -169,6 +196,7 @@ impl Compiler<'_> {
             disk_bytes: None,
             max_ahead_ms: None,
             optimizer_version: OptimizerVersion::default(),
+            typing: super::sink::typing(self.session, &object),
             table_columns: TableColumns::new(),
             instances: Instances::default(),
             adoption: None,
@@ -276,6 +304,7 @@ impl Compiler<'_> {
     /// Executes the statement in the SQL catalog, and records what it uses.
     fn plan(&mut self, statement: &Statement, object: &mut Object) -> Result<Plan> {
         self.catalog.allow_clock_filters();
+        self.catalog.set_text_times(self.keeps_text_times(object));
         self.catalog.set_query_options(QUERY_OPTIONS);
         // The application may be from a release without the newest optimizations.
         if let Some(candidate) = &self.candidate {
@@ -320,6 +349,10 @@ impl Compiler<'_> {
         old.map_or(self.first_optimizer_version, |job| job.optimizer_version)
     }
 
+    fn keeps_text_times(&self, object: &Object) -> bool {
+        self.stored_job(object).is_some_and(|job| job.typing != Typing::Current)
+    }
+
     /// The stored query whose statement this object repeats.
     fn repeated(&self, new: &Object) -> Option<&Job> {
         let old = self.session.catalog.get(new.id)?;
@@ -328,7 +361,15 @@ impl Compiler<'_> {
     }
 
     fn query(&self, object: &Object, plan: &Plan, memory: Option<String>) -> Result<Job> {
-        let stored = self.stored(plan);
+        let mut stored = self.stored(plan);
+        let mut typing = Typing::Current;
+        if self.keeps_text_times(object)
+            && let Some(text) = with_text_times(&stored)
+        {
+            stored = self.stored(&load_plan(self.session.node, self.session.caller, &text)?);
+            typing = Typing::TextTimes;
+        }
+
         let checked = load_plan(self.session.node, self.session.caller, &stored)?.check()?;
         let old = self.session.catalog.get(object.id).and_then(|old| old.job.as_ref());
         let (mut reads, mut writes) = (BTreeSet::new(), BTreeSet::new());
@@ -353,6 +394,7 @@ impl Compiler<'_> {
             disk_bytes: None,
             max_ahead_ms: None,
             optimizer_version: self.optimizer_version(object),
+            typing,
             table_columns,
             instances: Instances::default(),
             adoption: None,
@@ -457,7 +499,9 @@ fn sources(plan: &Plan) -> Vec<&Source> {
 /// A column whose new type cannot read the values that were written with its old one.
 pub fn unreadable_column<'a>(was: &'a Source, is: &Source) -> Option<&'a str> {
     let is_readable = |old: &Type, new: &Type| match (&is.format, old, new) {
-        (Format::Json, Type::Int, Type::Float) => true,
+        (Format::Json, Type::Decimal { .. }, Type::Int) => *old == SUM_TYPE.physical(),
+        (Format::Json, Type::Int | Type::Decimal { .. }, Type::Float)
+        | (Format::Json, Type::Int | Type::Decimal { .. }, Type::Numeric) => true,
         (Format::Json, Type::Int | Type::Decimal { .. }, Type::Decimal { .. }) => old.fits(new),
         _ => old == new,
     };

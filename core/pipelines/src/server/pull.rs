@@ -89,7 +89,7 @@ fn source_of(node: &Node, caller: &Identity, table: &Object) -> Result<(Source, 
     Ok((source, ViewColumns { fields, types, listed }))
 }
 
-/// PostgreSQL's times are stored as text, which a value need not spell alike.
+/// A literal time depends on the session's zone, and an interval has many spellings.
 fn check_key_is_comparable(columns: &ViewColumns, lookup: &Lookup) -> Result<()> {
     let mut compared =
         lookup.conditions.iter().filter_map(|c| index_of(&columns.fields, &c.column));

@@ -3,6 +3,7 @@
 use super::node::{Node, PrincipalAdmin, REQUEST_TIMEOUT};
 use super::session::Session;
 use crate::catalog::{Object, Work, to_stored};
+use crate::compat::Typing;
 use crate::protocol::{Status, try_again};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -48,7 +49,11 @@ pub fn compile(
     let Session { node, caller, .. } = session;
     let source = catalog.find(from)?.0.source.as_ref().ok_or_else(|| is_computed(from))?;
     let mut details = details(catalog, from, source)?;
-    let plain = to_stored(source, node.registry_for(caller).ok().as_deref());
+    let mut source = source.clone();
+    if typing(session, object) != Typing::Current {
+        keep_earlier_types(&mut source, &mut details);
+    }
+    let plain = to_stored(&source, node.registry_for(caller).ok().as_deref());
     let sink = load(node, caller, &with_details(&plain, &details), &options)?;
     // The queries of a dry run, or of an edit that is being planned, do not run yet.
     let is_live = !is_dependent && !session.is_dry_run;
@@ -160,6 +165,24 @@ fn load(node: &Node, owner: &Identity, stored: &str, options: &[(String, String)
     let details = stored_details(stored)?;
     let options: Vec<_> = options.iter().filter(|o| o.0 != METADATA_MARKER).cloned().collect();
     node.sink(owner, &options, &Relation { schema: (&source).into(), strict, from_latest, details })
+}
+
+/// A sink of release 0.5.0 keeps its types through edits, since its files have them.
+pub fn typing(session: &Session<'_>, sink: &Object) -> Typing {
+    let old = session.catalog.get(sink.id).and_then(|old| old.job.as_ref());
+    old.map_or(Typing::Current, |job| job.typing)
+}
+
+/// That release had no narrow integers, and timestamps as strings with a logical type.
+fn keep_earlier_types(source: &mut Source, details: &mut RelationDetails) {
+    let types = &mut details.logical_types;
+    for field in source.key.iter_mut().chain(&mut source.fields) {
+        let ty = types.remove(&field.name).map_or_else(|| (&field.ty).into(), |ty| ty.widened());
+        field.ty = field.ty.with_text_times();
+        if ty != (&field.ty).into() {
+            types.insert(field.name.clone(), ty);
+        }
+    }
 }
 
 fn details(catalog: &sql::Catalog, name: &str, source: &Source) -> Result<RelationDetails> {

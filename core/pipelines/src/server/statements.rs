@@ -215,7 +215,11 @@ impl<'a> Execution<'a> {
 
         let (name, kind) = (object.name.clone(), object.kind());
         let old = session.catalog.get(object.id);
-        if old.is_some_and(|old| replace::is_unchanged(old, &object)) {
+        let is_repeated = |old: &Object| {
+            replace::is_unchanged(old, &object)
+                || old.has_earlier_types() && !replace::is_edited(Some(old), &object)
+        };
+        if old.is_some_and(|old| is_repeated(old)) {
             let (state, effect) = if self.request.updated.contains(&name) {
                 ("was updated by an earlier statement", Effect::Other)
             } else {

@@ -11,14 +11,14 @@ const STATEMENTS: [(&str, &str); 7] = [
     ("peaks", "SELECT g, $1(v) AS peak FROM $raw GROUP BY g"),
     ("groups", "SELECT g, $2 AS n FROM sums $3 GROUP BY g"),
     ("joined", "SELECT a.g, a.n + $4 AS n FROM groups a $5 JOIN peaks b ON a.g = b.g"),
-    ("overall", "SELECT count(*) AS c, $6(n) AS n FROM joined"),
+    ("overall", "SELECT count(*) AS c, $6(n)::bigint AS n FROM joined"),
     ("best", "SELECT g, h, n FROM sums ORDER BY n $7, g, h LIMIT 2"),
     ("extra$8", "SELECT h, max(n) AS n FROM sums WHERE c >= $8 GROUP BY h"),
 ];
 const CHOICES: [&[&str]; 9] = [
     &["", "WHERE v > 2"],
     &["max", "min"],
-    &["sum(n)", "max(c)"],
+    &["sum(n)::bigint", "max(c)"],
     &["", "WHERE n > 5"],
     &["0", "coalesce(b.peak, 0)"],
     &["", "LEFT"],

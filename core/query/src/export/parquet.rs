@@ -1,8 +1,7 @@
 //! Writes Parquet. A column that a query passes through keeps its Arrow type.
 
 use super::FileEncoder;
-use crate::output::Output;
-use crate::output::{needs_export, to_physical};
+use crate::output::{Output, needs_export, to_physical};
 use crate::scan::{EXTENSION, JSON};
 use arrow_array::{ArrayRef, RecordBatch, new_empty_array};
 use arrow_schema::{Field, FieldRef, Schema, SchemaRef};
@@ -69,8 +68,9 @@ fn stored(column: &ArrayRef, ty: &SqlType) -> Result<ArrayRef> {
     match ty {
         // Parquet's own intervals cannot be negative, so these stay text.
         SqlType::Interval | SqlType::PgInterval | SqlType::Json => to_physical(column, ty),
+        SqlType::PgTimestampTz => to_physical(column, ty),
         SqlType::List(of) if **of == SqlType::Json => to_physical(column, ty),
-        _ if needs_export(column.data_type(), ty) => ty.export(&to_physical(column, ty)?),
+        _ if needs_export(column.data_type(), ty) => ty.export_to_file(&to_physical(column, ty)?),
         _ => Ok(column.clone()),
     }
 }

@@ -1,7 +1,6 @@
 //! Aggregate calls, with the meaning that they have in a continuous query. The approximate
 //! functions are exact. What DataFusion lacks or computes differently is a `fold`.
 
-use super::microseconds::DURATION;
 use super::rows::clause;
 use super::scalar::order_by;
 use super::value::{Definition, Value, list};
@@ -11,7 +10,6 @@ use arrow_schema::DataType;
 use wellhead_base::{Error, Result};
 use wellhead_expr::Type;
 use wellhead_expr::expr::{Expr, json_order, lit};
-use wellhead_sql::SqlType;
 use wellhead_sql::aggregate::{COVARIANCE, family, skips_nulls};
 use wellhead_sql::plan::{AggregateCall, ColumnId, arguments, conjunction};
 
@@ -61,20 +59,8 @@ impl Translator<'_> {
         id: ColumnId,
         calls: &mut Calls,
     ) -> Result<Value> {
-        let (call, ty) = (self.normalized(call.clone())?, self.columns[id].ty.clone());
-        let of_durations = matches!(ty, SqlType::Duration | SqlType::FractionalDuration);
-        let value = call.args.first().filter(|_| of_durations);
-        let Some(micros) = value.and_then(|e| self.in_microseconds(e)) else {
-            return self.physical_aggregate(&call, &ty.physical(), calls);
-        };
-
-        let mut precise = call.clone();
-        if ty == SqlType::FractionalDuration {
-            precise.args[0] = wellhead_expr::expr::call("/", [micros, lit(1000.0)]);
-            return self.physical_aggregate(&precise, &Type::Float, calls);
-        }
-        precise.args[0] = micros.cast(Type::Int);
-        Ok(self.physical_aggregate(&precise, &Type::Int, calls)?.cast(&DURATION))
+        let result = self.columns[id].ty.physical();
+        self.physical_aggregate(&self.normalized(call.clone())?, &result, calls)
     }
 
     fn physical_aggregate(
@@ -120,7 +106,7 @@ impl Translator<'_> {
                 DataType::Dictionary(_, values) => of(name, &value.cast(values)),
                 _ => of(name, value),
             },
-            "sum" | "mean" if *result != Type::Float => {
+            "sum" | "mean" if !matches!(result, Type::Float | Type::Numeric) => {
                 let value = self.physical(value, &(&input).into())?;
                 return self.exact_sum(&value, name == "mean", result, &clauses, calls);
             }
@@ -258,6 +244,7 @@ fn is_native(call: &AggregateCall, result: &Type) -> bool {
             false
         }
         "median" => *result == Type::Float,
+        "sum" => *result != Type::Numeric,
         _ => call.limit.is_none(),
     }
 }

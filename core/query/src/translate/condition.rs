@@ -2,12 +2,10 @@
 //! with them.
 
 use super::Translator;
-use super::microseconds::timestamp_text;
 use super::scalar::NATIVE_DEPTH_MAX;
-use super::value::{Value, balanced, has_microseconds, list};
+use super::value::{Value, balanced, list};
 use crate::output::cast_exact;
 use arrow_array::{ArrayRef, Int64Array};
-use arrow_schema::{DataType, TimeUnit};
 use std::sync::Arc;
 use wellhead_base::Result;
 use wellhead_expr::Type;
@@ -131,8 +129,10 @@ impl Translator<'_> {
         is_equality: bool,
         depth: usize,
     ) -> Result<Option<Vec<Value>>> {
-        if let Some(micros) = self.precise_operands(args) {
-            return self.comparable(&micros, is_equality, depth);
+        // DataFusion prunes Parquet by timestamps, and not by their numbers.
+        let time = |e: &Expr| arguments(e, "_pg_micros")?.first().cloned();
+        if let Some(times) = args.iter().map(time).collect::<Option<Vec<_>>>() {
+            return self.comparable(&times, is_equality, depth);
         }
         let types = args.iter().map(|e| self.type_of(e)).collect::<Result<Vec<_>>>()?;
         let may_be_key = is_equality && args.iter().all(|e| !e.columns().is_empty());
@@ -162,11 +162,6 @@ impl Translator<'_> {
                 self.operand(&e.clone().cast(ty.clone()), depth)?
             });
         }
-        if values.iter().any(|value| has_microseconds(&value.ty)) {
-            for (value, e) in values.iter_mut().zip(all) {
-                *value = precise_literal(e).unwrap_or_else(|| value.clone());
-            }
-        }
         let logical = all.iter().filter_map(ColumnId::of).map(|id| &self.columns[id].ty);
         let logical = logical.into_iter().find(|own| own.physical() == *ty).cloned();
         self.unify(&values, &logical.unwrap_or_else(|| ty.into()))
@@ -182,12 +177,6 @@ fn null_safe_equality(a: &Value, b: &Value) -> Option<String> {
     ))
 }
 
-/// A string literal with all its digits, for a comparison with a column that has them too.
-fn precise_literal(e: &Expr) -> Option<Value> {
-    let text = timestamp_text(e)?;
-    Value::literal(&cast_exact(&text, &DataType::Timestamp(TimeUnit::Nanosecond, None)).ok()?)
-}
-
 /// Whether DataFusion may copy an operand: it is not volatile, and has no such copies itself.
 fn is_repeatable(e: &Expr) -> bool {
     let mut repeatable = !is_volatile(e);
@@ -198,12 +187,13 @@ fn is_repeatable(e: &Expr) -> bool {
     repeatable
 }
 
-/// Whether it divides or converts a column.
+/// Whether it divides or converts a column, or may overflow a narrow integer.
 fn can_fail(e: &Expr) -> bool {
     let mut found = false;
     e.walk(&mut |part| {
         let operand = match part {
             Expr::Cast { expr, .. } => Some(&**expr),
+            _ if functions::checked_call(part).is_some() => Some(part),
             _ => ["/", "%", "div"].iter().find_map(|name| arguments(part, name)?.get(1)),
         };
         found |= operand.is_some_and(|e| !e.columns().is_empty());

@@ -8,17 +8,23 @@ use super::time_windows::{plus, timestamp};
 use super::value::{Value, list};
 use arrow_schema::DataType;
 use wellhead_base::{Error, Result};
-use wellhead_expr::expr::col;
+use wellhead_expr::expr::{call, col};
 use wellhead_sql::SqlType;
 use wellhead_sql::aggregate::family;
-use wellhead_sql::plan::{AggregateCall, GroupBy, GroupWindow, TimeWindow};
+use wellhead_sql::plan::{AggregateCall, ColumnId, GroupBy, GroupWindow, TimeWindow};
 
 impl Translator<'_> {
     pub fn group(&mut self, mut rows: Rows, group_by: &GroupBy) -> Result<Rows> {
         let (ids, keys): (Vec<_>, Vec<_>) =
             group_by.keys.iter().map(|key| (key.id, key.expr.clone())).unzip();
         let keys = self.scalars(&keys)?;
-        let keys = self.materialize(&mut rows, &keys);
+        let written = self.materialize(&mut rows, &keys);
+        let mut keys = self.canonical(&written, &ids)?;
+        for (key, own) in keys.iter_mut().zip(&written) {
+            if key.sql != own.sql {
+                *key = self.add_column(&mut rows, key.clone());
+            }
+        }
         let mut calls = Calls::default();
         let mut start = None;
         if let Some(window) = &group_by.window {
@@ -44,14 +50,33 @@ impl Translator<'_> {
             }
             None => with_start(&keys),
         };
+        // A group shows one of its own values, unless a grouping set may make it null.
+        let mut shown = keys.clone();
+        for (key, own) in shown.iter_mut().zip(&written) {
+            if key.sql != own.sql && group_by.sets.is_none() {
+                *key = self.alias(&mut calls.list, &own.with_sql(format!("min({})", own.sql)));
+            }
+        }
         if calls.list.is_empty() && keys.is_empty() {
             self.alias(&mut calls.list, &Value::int("count(*)"));
         }
         calls.list.extend(keys.iter().chain(&start).map(|key| key.sql.clone()));
         rows.wrap(&calls.list.join(", "), &clause("GROUP BY", &groups));
-        self.bind(&ids, keys);
+        self.bind(&ids, shown);
         (self.event_time, self.headers) = (None, None);
         Ok(Rows::new(rows.from))
+    }
+
+    /// The values of these columns in a form that equal ones have in common.
+    pub fn canonical(&mut self, values: &[Value], ids: &[ColumnId]) -> Result<Vec<Value>> {
+        let mut forms = values.to_vec();
+        for (value, id) in forms.iter_mut().zip(ids) {
+            if self.columns[*id].ty == SqlType::Numeric {
+                let own = self.define(value.clone(), SqlType::Numeric);
+                *value = self.scalar(&call("_pg_trim_scale", [own]))?;
+            }
+        }
+        Ok(forms)
     }
 
     /// Defines the bounds, and returns the column to group by.

@@ -16,7 +16,6 @@ mod condition;
 mod fold;
 mod from;
 mod group;
-mod microseconds;
 mod over;
 mod pushdown;
 mod result;

@@ -5,10 +5,9 @@ use super::compile::Compiled;
 use super::value::{Definition, Value};
 use arrow_schema::DataType;
 use wellhead_base::{Error, Result, SqlState};
-use wellhead_expr::Type;
-use wellhead_expr::expr::{Expr, Scalar, call, col, lambda, lit};
+use wellhead_expr::expr::{Expr, Scalar, call, col, lit};
 use wellhead_expr::failures::FailureScope;
-use wellhead_expr::headers;
+use wellhead_expr::{Type, headers};
 use wellhead_sql::SqlType;
 use wellhead_sql::plan::{ColumnId, SortKey, arguments, is_volatile, is_volatile_call, rewrite};
 
@@ -92,37 +91,9 @@ impl Translator<'_> {
             // One function gets each volatile call once, so that its copies have one value.
             _ if depth >= NATIVE_DEPTH_MAX || e.columns().is_empty() || is_volatile(e) => Ok(None),
             Expr::Call { name, args } if name == "json_get" => self.member(args, depth + 1),
-            Expr::Call { name, args } => match self.precise_value(e, depth + 1)? {
-                None => self.predicate(name, args, depth + 1),
-                precise => Ok(precise),
-            },
-            Expr::Case { when, otherwise } => {
-                let is_precise = self.reads_microseconds(e) && self.type_of(e)? == Type::Timestamp;
-                if !is_precise {
-                    return Ok(None);
-                }
-                self.case(when, otherwise.as_deref(), &Type::Timestamp, depth + 1)
-            }
-            Expr::Cast { .. } => self.precise_value(e, depth + 1),
-            Expr::Lit(_) => Ok(None),
+            Expr::Call { name, args } => self.predicate(name, args, depth + 1),
+            Expr::Case { .. } | Expr::Cast { .. } | Expr::Lit(_) => Ok(None),
         }
-    }
-
-    fn case(
-        &mut self,
-        when: &[(Expr, Expr)],
-        otherwise: Option<&Expr>,
-        ty: &Type,
-        depth: usize,
-    ) -> Result<Option<Value>> {
-        let mut results: Vec<_> = when.iter().map(|(_, then)| then.clone()).collect();
-        results.push(otherwise.cloned().unwrap_or(Expr::Lit(Scalar::Null)));
-        let (results, mut branches) = (self.coerced(&results, ty, depth)?, Vec::new());
-        for ((condition, _), then) in when.iter().zip(&results) {
-            branches.push(format!("WHEN {} THEN {}", self.condition(condition, depth)?, then.sql));
-        }
-        let last = &results[when.len()];
-        Ok(Some(last.with_sql(format!("(CASE {} ELSE {} END)", branches.join(" "), last.sql))))
     }
 
     /// DataFusion's access to a struct lets it skip the other members in Parquet.
@@ -144,12 +115,11 @@ impl Translator<'_> {
     fn evaluated(&mut self, whole: &Expr, depth: usize) -> Result<Value> {
         let (mut e, mut is_root, mut error) = (whole.clone(), true, None);
         let (mut args, mut parameters) = (Vec::<Value>::new(), Vec::<(String, SqlType)>::new());
-        let has_microseconds = self.reads_microseconds(whole);
         rewrite(&mut e, &mut |part| {
             if std::mem::take(&mut is_root) || error.is_some() {
                 return None;
             }
-            let argument = self.argument(part, has_microseconds, depth);
+            let argument = self.argument(part, depth);
             let (value, ty) = argument.map_err(|e| error = Some(e)).ok()??;
             let is_same = |at: &usize| args[*at].sql == value.sql && parameters[*at].1 == ty;
             let at = (0..args.len()).find(is_same).unwrap_or_else(|| {
@@ -182,12 +152,7 @@ impl Translator<'_> {
     }
 
     /// The value of a part that DataFusion passes to a function, if it is one.
-    fn argument(
-        &mut self,
-        part: &Expr,
-        has_microseconds: bool,
-        depth: usize,
-    ) -> Result<Option<(Value, SqlType)>> {
+    fn argument(&mut self, part: &Expr, depth: usize) -> Result<Option<(Value, SqlType)>> {
         if let Expr::Col(name) = part {
             return Ok(Some((self.column(name)?, self.column_type(name))));
         }
@@ -197,14 +162,8 @@ impl Translator<'_> {
         if is_volatile_call(part) {
             return Ok(Some((self.evaluated(part, depth)?, self.type_of(part)?.into())));
         }
-        // A function would discard the microseconds of a timestamp again.
-        let is_precise = has_microseconds
-            && self.reads_microseconds(part)
-            && (matches!(part, Expr::Case { .. }) || self.type_of(part) != Ok(Type::Timestamp));
-        let is_better_native = arguments(part, "json_get").is_some() || is_precise;
         // A part that reads the parameter of a lambda has no type by itself.
-        if is_better_native
-            && arguments(part, lambda::LAMBDA).is_none()
+        if arguments(part, "json_get").is_some()
             && let Ok(ty) = self.type_of(part)
         {
             return Ok(self.native(part, depth + 1)?.map(|value| (value, ty.into())));

@@ -1,7 +1,6 @@
 //! Scans. Each is a table of its own for the executor.
 
 use super::Translator;
-use super::microseconds::DURATION;
 use super::rows::{Block, Rows};
 use super::value::{Value, identifier};
 use crate::input::{Input, InputSource, Table};
@@ -9,7 +8,7 @@ use arrow_schema::{DataType, TimeUnit};
 use std::collections::BTreeMap;
 use wellhead_base::{Error, Result, SqlState, paths};
 use wellhead_expr::expr::{Expr, PSEUDO, Scalar, call, lit};
-use wellhead_expr::headers;
+use wellhead_expr::{Type, headers};
 use wellhead_sql::SqlType;
 use wellhead_sql::plan::{FromItem, Scan};
 use wellhead_sql::typing::{Typed, scanned};
@@ -93,14 +92,14 @@ impl Translator<'_> {
             let text = Typed::new(self.define(value, SqlType::Time), SqlType::Time);
             return self.scalar(&scanned(text).expr);
         }
-        if let (DataType::Timestamp(unit, _), SqlType::PgTimestampTz) = (&value.ty, ty) {
-            // Through integers, because Arrow would take a time without a zone for a local one.
-            let utc = |unit| DataType::Timestamp(unit, Some("+00:00".into()));
-            let instant = value.cast(&DataType::Int64).cast(&utc(*unit));
-            return self.physical(&instant.cast(&utc(TimeUnit::Microsecond)), ty);
+        if let (DataType::Timestamp(TimeUnit::Nanosecond, _), Type::Micros { .. }) =
+            (&value.ty, ty.physical())
+        {
+            return self.physical(&value, ty);
         }
         if let (DataType::Duration(_), SqlType::PgInterval) = (&value.ty, ty) {
-            let micros = value.cast(&DURATION).cast(&DataType::Int64).cast(&DataType::Utf8);
+            let micros = value.cast(&DataType::Duration(TimeUnit::Microsecond));
+            let micros = micros.cast(&DataType::Int64).cast(&DataType::Utf8);
             let micros = self.define(micros, SqlType::String);
             return self.scalar(&call("||", [micros, lit(" microseconds")]));
         }

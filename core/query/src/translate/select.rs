@@ -49,13 +49,12 @@ impl Translator<'_> {
 
         let ids: Vec<_> = select.items.iter().map(|item| item.id).collect();
         let items = select.items.iter();
-        let items = items.map(|item| {
-            let ty = self.columns[item.id].ty.clone();
-            self.typed_scalar(&item.expr, &ty).map_err(|e| item.position.annotate(&e))
-        });
+        let items =
+            items.map(|item| self.scalar(&item.expr).map_err(|e| item.position.annotate(&e)));
         let mut items = items.collect::<Result<Vec<_>>>()?;
         if select.distinct == Distinct::Rows {
-            let (list, columns) = self.select_list(&items);
+            let items_once = self.canonical(&items, &ids)?;
+            let (list, columns) = self.select_list(&items_once);
             rows.wrap(&format!("DISTINCT {list}"), "");
             (rows, items) = (Rows::new(rows.from), columns);
         } else if !query.order_by.is_empty() || select.distinct != Distinct::No {
@@ -67,7 +66,8 @@ impl Translator<'_> {
         let keys = query.order_by.iter().map(|key| self.sort_value(key));
         let order = order_by(&query.order_by, &keys.collect::<Result<Vec<_>>>()?);
         if let Distinct::On(keys) = &select.distinct {
-            let keys = self.lookup(keys)?;
+            let values = self.lookup(keys)?;
+            let keys = self.canonical(&values, keys)?;
             let number = self.row_number(&mut rows, &keys, &order);
             rows.filter.push(format!("{} = 1", number.sql));
         }

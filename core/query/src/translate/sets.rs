@@ -33,6 +33,11 @@ impl Translator<'_> {
             let unified = self.unify(&column, ty)?;
             inputs.iter_mut().zip(unified).for_each(|(input, value)| input.output[i] = value);
         }
+        if !set.all {
+            for input in &mut inputs {
+                input.output = self.canonical(&input.output, output)?;
+            }
+        }
         if !set.all || inputs.iter().any(|input| input.rows.metadata.is_empty()) {
             inputs.iter_mut().for_each(|input| input.rows.metadata.clear());
         }

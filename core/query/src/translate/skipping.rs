@@ -28,7 +28,8 @@ impl Translator<'_> {
         let convert = |condition: &Expr| {
             let [id] = ColumnId::all_in(condition)[..] else { return None };
             let &(_, column) = fields.iter().find(|(own, at)| *own == id && topic.is_time(*at))?;
-            let is_stored_value = matches!(self.columns[id].ty, SqlType::Timestamp | SqlType::Int);
+            let is_stored_value =
+                matches!(self.columns[id].ty.widened(), SqlType::Timestamp | SqlType::Int);
             let intervals = is_stored_value.then(|| self.intervals(condition, id))??;
             Some(TimeCondition { column, intervals })
         };

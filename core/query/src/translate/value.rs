@@ -7,7 +7,7 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, IntervalMonthDayNanoType};
 use arrow_array::{Array, ArrayRef, UInt32Array};
 use arrow_cast::display::array_value_to_string;
-use arrow_schema::{DataType, IntervalUnit, TimeUnit};
+use arrow_schema::{DataType, IntervalUnit};
 use std::sync::Arc;
 use wellhead_base::Result;
 use wellhead_expr::chunk::kernel;
@@ -174,16 +174,8 @@ impl Translator<'_> {
         if let Some(adapted) = values.iter().map(adapt).collect() {
             return Ok(adapted);
         }
-        if values.iter().any(|value| has_microseconds(&value.ty)) {
-            let common = DataType::Timestamp(TimeUnit::Microsecond, None);
-            return Ok(values.iter().map(|value| value.cast(&common)).collect());
-        }
         values.iter().map(|value| self.physical(value, ty)).collect()
     }
-}
-
-pub fn has_microseconds(ty: &DataType) -> bool {
-    matches!(ty, DataType::Timestamp(TimeUnit::Microsecond | TimeUnit::Nanosecond, _))
 }
 
 fn lossless_cast(constant: &ArrayRef, to: &DataType, ty: &SqlType) -> Option<ArrayRef> {

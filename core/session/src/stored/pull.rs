@@ -29,7 +29,7 @@ pub fn needs_no_conversion(lookup: &Lookup, found: &FoundRows) -> bool {
     lookup.conditions.iter().all(|Condition { column, value, .. }| {
         let at = names::find(column, found.fields.iter().map(|field| field.name.as_str()));
         match (at.and_then(|at| found.types.get(at)), value) {
-            (Some(SqlType::Int), Value::Number(n)) => n.is_i64(),
+            (Some(ty), Value::Number(n)) if ty.is_integer() => n.is_i64(),
             (Some(SqlType::Date), Value::String(text)) => text.len() == "2024-01-31".len(),
             (Some(SqlType::PgUuid), Value::String(text)) => is_canonical_uuid(text),
             (Some(SqlType::String), Value::String(_)) | (Some(SqlType::Bool), Value::Bool(_)) => {

@@ -6,7 +6,7 @@ use arrow_array::{Array, ArrayRef, make_array};
 use arrow_schema::{DataType, FieldRef, Schema};
 use parquet::arrow::ArrowSchemaConverter;
 use parquet::basic::{LogicalType, Type as PhysicalType};
-use parquet::errors::Result;
+use parquet::errors::{ParquetError, Result};
 use parquet::schema::types::{SchemaDescriptor, Type, TypePtr};
 use std::sync::Arc;
 use wellhead_expr::calendar::DAY_MS;
@@ -30,6 +30,9 @@ pub fn convert(array: &ArrayRef, leaves: &mut Leaves<'_>) -> Result<ArrayRef> {
         let day = |ms: i64| ms.div_euclid(DAY_MS).clamp(i32::MIN.into(), i32::MAX.into()) as i32;
         return Ok(match leaves.next() {
             Some(SqlType::Timestamp) => Arc::new(times().clone().with_timezone("UTC")),
+            Some(ty @ (SqlType::SmallInt | SqlType::Integer | SqlType::Numeric)) => ty
+                .export_to_file(array)
+                .map_err(|e| ParquetError::General(e.message().to_owned()))?,
             Some(SqlType::Date) => Arc::new(times().unary::<_, Date32Type>(day)),
             _ => array.clone(),
         });

@@ -253,9 +253,13 @@ fn column_definition(column: &Column) -> String {
 pub fn column_type(ty: &SqlType) -> String {
     let name = match ty {
         SqlType::Bool => "boolean",
+        SqlType::SmallInt => "smallint",
+        SqlType::Integer => "integer",
         SqlType::Int | SqlType::Duration => "bigint",
+        SqlType::PgUuid => "uuid",
         SqlType::Float | SqlType::FractionalDuration => "double precision",
         SqlType::Decimal { precision, scale } => &format!("numeric({precision},{scale})"),
+        SqlType::Numeric => "numeric",
         SqlType::Bytes => "bytea",
         SqlType::Timestamp | SqlType::PgTimestampTz => "timestamptz",
         SqlType::PgTimestamp => "timestamp",

@@ -7,8 +7,10 @@ use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
 use std::io::Write;
 use wellhead_expr::calendar::{self, DAY_MS};
+use wellhead_expr::decimal;
 use wellhead_expr::logical::{SqlType, time};
-use wellhead_expr::types::nested;
+use wellhead_expr::postgres::timestamp;
+use wellhead_expr::types::{integers, nested};
 use wellhead_formats::format::{write_json, write_json_text};
 
 /// What Debezium sends for a large (TOAST) value that an update did not change.
@@ -52,6 +54,19 @@ pub fn write(ty: &SqlType, syntax: &Syntax, column: &ArrayRef, row: usize, out: 
             write_json_text(&(time::format(millis().rem_euclid(DAY_MS) * 1000) + "Z"), out);
         }
         (SqlType::Timestamp | SqlType::Date, _) => write_timestamp(millis(), out),
+        (SqlType::PgTimestamp | SqlType::PgTimestampTz, _) => {
+            let micros = integers::values(column)[row];
+            match (syntax, timestamp::stored_text(micros, *ty == SqlType::PgTimestampTz)) {
+                (Syntax::Integer | Syntax::Number, _) => {
+                    decimal::write_bytes(micros.div_euclid(1000).into(), 0, out);
+                }
+                (Syntax::Time, _) => {
+                    write_json_text(&(time::format(micros.rem_euclid(timestamp::DAY)) + "Z"), out);
+                }
+                (_, Some(text)) => write_json_text(&text, out),
+                (_, None) => write_timestamp(micros.div_euclid(1000), out),
+            }
+        }
         (SqlType::FractionalDuration, Syntax::Interval) => {
             write_json_text(&format!("{:.3} ms", float()), out);
         }
@@ -142,7 +157,7 @@ pub fn is_unavailable(ty: &SqlType, column: &ArrayRef, row: usize) -> bool {
             column.as_string::<i32>().value(row).trim_matches('"') == UNAVAILABLE
         }
         SqlType::Bytes => column.as_binary::<i32>().value(row) == UNAVAILABLE.as_bytes(),
-        SqlType::List(of) if **of == SqlType::Int => {
+        SqlType::List(of) if of.is_integer() => {
             let numbers = column.as_list::<i32>().value(row);
             let bytes = UNAVAILABLE.bytes().map(|byte| Some(i64::from(byte)));
             bytes.eq(numbers.as_primitive::<arrow_array::types::Int64Type>())

@@ -6,8 +6,9 @@ use wellhead_expr::Type;
 use wellhead_expr::decimal::DIGITS_MAX;
 use wellhead_expr::expr::json_order;
 
-/// `mean_scale` replaces the default scale of a mean of decimals.
-pub fn result_type(function: &str, argument: &Type, mean_scale: Option<u8>) -> Result<Type> {
+/// `digits` replaces the default scale of a mean of decimals. A sum of ints that has it is a
+/// decimal of that precision.
+pub fn result_type(function: &str, argument: &Type, digits: Option<u8>) -> Result<Type> {
     let read_as = json_order::argument_type(function).filter(|_| *argument == Type::Json);
     let argument = read_as.unwrap_or_else(|| argument.clone());
     let refuse = |why: String| Err(Error::invalid_arg(format!("{function}() {why}")));
@@ -27,6 +28,7 @@ pub fn result_type(function: &str, argument: &Type, mean_scale: Option<u8>) -> R
         ("string_agg", t) => {
             return refuse(format!("needs a string, not {t}: write CAST(... AS string)"));
         }
+        ("sum", Type::Numeric) if function == "sum" => Type::Numeric,
         (_, t) if !t.numeric() => return refuse(format!("needs a number, not {t}")),
         // The precision grows by ten digits, as in DataFusion.
         ("sum", Type::Decimal { precision, scale }) => {
@@ -34,11 +36,12 @@ pub fn result_type(function: &str, argument: &Type, mean_scale: Option<u8>) -> R
         }
         // The scale grows by four digits, as far as the maximum precision allows.
         ("mean", Type::Decimal { precision, scale }) => {
-            match (mean_scale, 4.min(DIGITS_MAX - precision)) {
+            match (digits, 4.min(DIGITS_MAX - precision)) {
                 (Some(wanted), _) => Type::decimal(DIGITS_MAX, wanted.clamp(scale, DIGITS_MAX))?,
                 (None, more) => Type::decimal(precision + more, scale + more)?,
             }
         }
+        ("sum", Type::Int) if let Some(precision) = digits => Type::decimal(precision, 0)?,
         ("sum" | "quantile_disc", t) | ("median", t @ Type::Decimal { .. }) => t,
         _ => Type::Float,
     })

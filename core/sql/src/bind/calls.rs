@@ -122,7 +122,7 @@ impl Binder<'_> {
 
     /// Converts the arguments of `range([start,] stop[, step])`, which excludes `stop`.
     fn range_as_series(&mut self, args: Vec<Typed>) -> Result<Vec<Typed>> {
-        let is_int = |arg: &Typed| matches!(arg.ty, SqlType::Int | SqlType::Null);
+        let is_int = |arg: &Typed| arg.ty.is_integer() || arg.ty == SqlType::Null;
         if !(1..=3).contains(&args.len()) || !args.iter().all(is_int) {
             let why = "range takes one to three integers: for other types, use generate_series";
             return Err(Error::sql(SqlState::UndefinedFunction, why));
@@ -167,13 +167,13 @@ impl Binder<'_> {
 
     fn grouping(&mut self, written: &[&ast::Expr]) -> Result<Typed> {
         self.check_aggregate_allowed("grouping()")?;
-        if !(1..64).contains(&written.len()) {
-            return Err(Error::invalid_arg("grouping takes 1 to 63 arguments"));
+        if !(1..32).contains(&written.len()) {
+            return Err(Error::invalid_arg("grouping takes 1 to 31 arguments"));
         }
         let args: Vec<_> = self.exprs(written)?.into_iter().map(|arg| arg.expr).collect();
         let known = self.block().groupings.iter().find(|(_, other)| *other == args).map(|g| g.0);
         let id = known.unwrap_or_else(|| {
-            let id = self.columns.add("grouping()", SqlType::Int);
+            let id = self.columns.add("grouping()", SqlType::Integer);
             self.block().groupings.push((id, args));
             id
         });
@@ -281,7 +281,15 @@ impl Binder<'_> {
             .for_each(|key| key.expr = typing::sort_key(typed(&key.expr)).expr);
 
         let value = bound.args.first().map(typed);
-        typed_aggregate(bound, value, self.mode)
+        let is_sum = bound.function.trim_end_matches("_distinct") == "sum";
+        match value {
+            Some(value) if is_sum && value.ty == SqlType::Int && self.postgres().is_some() => {
+                let is_wide =
+                    bound.function == "sum" && f.over.is_none() && !self.catalog.has_int_sums();
+                with_typing(bound, AggregateTyping::numeric_sum(value, is_wide))
+            }
+            value => typed_aggregate(bound, value, self.mode),
+        }
     }
 }
 
@@ -298,7 +306,7 @@ fn concatenation(args: &[Typed]) -> &'static str {
 }
 
 fn typed_aggregate(
-    mut call: AggregateCall,
+    call: AggregateCall,
     value: Option<Typed>,
     mode: Mode,
 ) -> Result<(AggregateCall, CallResult)> {
@@ -317,6 +325,14 @@ fn typed_aggregate(
         _ => value,
     };
     let typing = typing::aggregate(&call.function, value)?;
+    with_typing(call, typing)
+}
+
+fn with_typing(
+    mut call: AggregateCall,
+    typing: AggregateTyping,
+) -> Result<(AggregateCall, CallResult)> {
+    call.check_arguments()?;
     (call.args[0], call.scale) = (typing.argument.expr.clone(), typing.scale);
     let ty = aggregate::result_type(&call.function, &typing.argument.ty.physical(), call.scale)?;
     Ok((call, CallResult { ty: ty.into(), typing: Some(typing) }))
@@ -347,10 +363,11 @@ fn no_function(name: &str) -> String {
     format!("there is no function {name}{}", near.unwrap_or_default())
 }
 
-/// A user-defined function has the types of the builders, whose timestamps have milliseconds.
+/// A user-defined function has the types of the builders.
 fn user_call(signature: &Signature, args: Vec<Typed>) -> Result<Expr> {
     signature.call(args.into_iter().enumerate().map(|(nth, arg)| match signature.args.get(nth) {
-        Some(Type::Timestamp) => postgres::to_engine(arg).expr,
+        Some(Type::Int) => typing::sum_as_int(arg).expr,
+        Some(Type::Timestamp | Type::Float | Type::Decimal { .. }) => postgres::to_engine(arg).expr,
         _ => arg.expr,
     }))
 }

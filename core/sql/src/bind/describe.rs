@@ -1,7 +1,7 @@
 //! Describes a statement without running it: the types of its placeholders and of its columns.
 //!
-//! A column has the narrow type of its declaration, cast or literal, such as `integer`. All that is
-//! computed has the engine's own type.
+//! A column has the modifier of its declaration or cast, such as the length of a `varchar`. A
+//! computed one has none.
 
 use super::binder::bind_with;
 use super::parameters::ParameterTypes;
@@ -42,21 +42,11 @@ impl Describer {
     ) -> Result<Vec<NamedTarget>> {
         let mut binder = Binder::new(&query.annotations, catalog, Mode::OneOff);
         binder.allows_volatile = true;
-        let mut bound = bind_with(query, Binder { parameters: Some(&self.0), ..binder })?;
+        let bound = bind_with(query, Binder { parameters: Some(&self.0), ..binder })?;
         let stored = |(table, index): (&str, usize)| {
             let relation = catalog.relation(table, &TableOptions::new()).ok()?;
             declared(table, &relation.columns.get(index)?.0)
         };
-
-        let beside_columns = self.0.beside_columns.take();
-        bound.query.visit_inputs(&mut |item| {
-            for (parameter, id) in &beside_columns {
-                if let Some(narrow) = origin_in(item, *id).and_then(stored) {
-                    self.0.known.borrow_mut()[*parameter] = Some(narrow);
-                }
-            }
-            Ok(())
-        })?;
 
         let written = leading_items(query);
         let describe = |(at, id): (usize, &ColumnId)| {
@@ -145,15 +135,10 @@ impl Describer {
         Ok(returned)
     }
 
-    /// The type of a cast, a placeholder or a small integer.
+    /// The type of a cast or a placeholder.
     fn written_type(&self, e: &E) -> Option<Target> {
         match unnested(e) {
             E::Cast { data_type, .. } => Target::of(data_type).ok(),
-            literal @ (E::Value(_) | E::UnaryOp { .. })
-                if literal.to_string().parse::<i32>().is_ok() =>
-            {
-                Some(Target { ty: SqlType::Int, modifier: Modifier::Bits(32) })
-            }
             other => self.0.of(other),
         }
     }

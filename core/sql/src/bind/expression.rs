@@ -1,14 +1,14 @@
 //! Binds scalar expressions: literals, casts, operators and row values.
 
-use super::{Binder, Mode, has_time_zone};
+use super::{Binder, has_time_zone};
 use crate::SqlType;
 use crate::syntax::{name_parts, unnested};
 use crate::typing::{self, Typed};
 use sqlparser::ast::{self, BinaryOperator as B, Expr as E};
 use wellhead_base::{Error, Result, SqlState};
+use wellhead_expr::Type;
 use wellhead_expr::decimal::{DIGITS_MAX, Decimal};
-use wellhead_expr::expr::{Expr, Scalar, lit};
-use wellhead_expr::{Type, calendar};
+use wellhead_expr::expr::{Expr, Scalar};
 
 impl Binder<'_> {
     pub fn expr(&mut self, e: &E) -> Result<Typed> {
@@ -71,9 +71,8 @@ impl Binder<'_> {
             return self.copy(&column.value);
         }
         if let Some(literal) = literal(e) {
-            let literal =
-                literal.map_err(|x| self.syntax_error(e, x.message()).with_state(x.sql_state()))?;
-            return Ok(self.with_microseconds(e, literal));
+            return literal
+                .map_err(|x| self.syntax_error(e, x.message()).with_state(x.sql_state()));
         }
         match e {
             E::Nested(inner) => self.expr(inner),
@@ -86,20 +85,6 @@ impl Binder<'_> {
             | E::AllOp { .. } => self.subquery_expression(e),
             _ => self.special_form(e),
         }
-    }
-
-    /// A one-off query may compare a timestamp literal with a column that has microseconds, so the
-    /// literal keeps its text.
-    fn with_microseconds(&self, e: &E, literal: Typed) -> Typed {
-        if let (E::TypedString(typed), Mode::OneOff) = (e, self.mode)
-            && literal.ty == SqlType::Timestamp
-            && let Some(text) = typed.value.value.clone().into_string()
-            && calendar::has_sub_millisecond_digits(text.as_bytes())
-            && calendar::parse(&text).is_some()
-        {
-            return Typed { expr: lit(text).cast(Type::Timestamp), ..literal };
-        }
-        literal
     }
 
     fn special_form(&mut self, e: &E) -> Result<Typed> {

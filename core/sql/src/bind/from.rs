@@ -125,7 +125,15 @@ impl Binder<'_> {
             // The scan of a file or frame knows whether its times are text.
             let is_scan =
                 matches!(source, Source::Scan(_)) && (has_metadata || value.ty != SqlType::Time);
-            let value = if is_scan { typing::scanned(value) } else { value };
+            let value = match value.ty.clone() {
+                ty @ (SqlType::PgTimestamp | SqlType::PgTimestampTz)
+                    if is_scan && self.catalog.has_text_times() =>
+                {
+                    typing::postgres::of_micros(typing::postgres::micros(value), &ty)
+                }
+                _ if is_scan => typing::scanned(value),
+                _ => value,
+            };
             Binding::new(qualifier, &self.columns[*id].name, self.in_dialect(value))
         };
         let mut bindings: Vec<Binding> = columns.iter().map(binding).collect();

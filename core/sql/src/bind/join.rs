@@ -323,20 +323,24 @@ impl Binder<'_> {
     ) -> Result<()> {
         let is_continuous = self.mode == Mode::Continuous;
         let lists_once = is_using || is_continuous;
+        // The columns of USING come first.
+        let leads = is_using && self.postgres().is_some();
         let (inputs, mut merged) = (&mut self.block().inputs, Vec::new());
         for pair @ [left, _] in pairs {
             let pads_left = matches!(kind, JoinKind::Right | JoinKind::Full);
-            if pads_left {
-                // The null tells it from a written coalesce(), for which released plans differ.
+            let is_merged = pads_left || leads;
+            if is_merged {
                 let [a, b] = pair.map(|at| inputs[at].value.clone());
-                let value = typing::call("coalesce", vec![a, b, typing::literal(Scalar::Null)])?;
+                // The null tells it from a written coalesce(), for which released plans differ.
+                let null = typing::literal(Scalar::Null);
+                let value = if pads_left { typing::call("coalesce", vec![a, b, null])? } else { a };
                 let visibility =
                     if lists_once { inputs[*left].visibility } else { Visibility::Qualified };
                 let binding =
                     Binding { visibility, ..Binding::new("", &inputs[*left].name, value) };
-                merged.push((if is_continuous { *left } else { first }, binding));
+                merged.push((if is_continuous && !leads { *left } else { first }, binding));
             }
-            for at in &pair[usize::from(!pads_left)..] {
+            for at in &pair[usize::from(!is_merged)..] {
                 inputs[*at].secondary = true;
                 if lists_once && inputs[*at].visibility == Visibility::Listed {
                     inputs[*at].visibility = Visibility::Qualified;

@@ -3,7 +3,7 @@
 use super::calls::CallResult;
 use super::order_by::constant_int;
 use super::scope::Clause;
-use super::{Binder, clauses};
+use super::{Binder, Mode, clauses};
 use crate::plan::{ColumnId, Frame, FrameBound, FrameUnits, WindowCall, WindowFunction};
 use crate::syntax::{arguments_of, sort_key};
 use crate::typing::{self, Typed, postgres};
@@ -89,7 +89,12 @@ impl Binder<'_> {
             let (call, result) = self.aggregate_call(name, f)?;
             (WindowFunction::Aggregate(call), result, false)
         };
-        let partition_by = spec.partition_by.iter().map(|e| Ok(self.expr(e)?.expr));
+        let partition_by = spec.partition_by.iter().map(|e| {
+            let value = self.expr(e)?;
+            // The streams engine has one key for equal values, and DataFusion compares bytes.
+            let has_forms = value.ty == SqlType::Numeric && self.mode == Mode::OneOff;
+            Ok(if has_forms { typing::sort_key(value) } else { value }.expr)
+        });
         let partition_by = partition_by.collect::<Result<_>>()?;
         let (mut order_by, mut key_types) = (Vec::new(), Vec::new());
         for key in &spec.order_by {
@@ -193,7 +198,7 @@ fn window_function(
         }
         ("ntile", _) => {
             let n = args.first().and_then(constant_int).filter(|n| *n > 0 && args.len() == 1);
-            (WindowFunction::Ntile(n.ok_or_else(|| takes("a constant from 1"))?), SqlType::Int)
+            (WindowFunction::Ntile(n.ok_or_else(|| takes("a constant from 1"))?), SqlType::Integer)
         }
         ("row_number", []) => (WindowFunction::RowNumber, SqlType::Int),
         ("rank", []) => (WindowFunction::Rank, SqlType::Int),
@@ -221,9 +226,7 @@ fn frame_offset(value: Typed, units: FrameUnits, keys: &[SqlType]) -> Result<Sca
         (_, [T::Date | T::Timestamp], T::Interval, Expr::Lit(Scalar::String(text))) => {
             (!text.contains('-')).then_some(Scalar::String(text))
         }
-        (_, [T::Int | T::Float | T::Decimal { .. }], _, Expr::Lit(x @ Scalar::Float(0.0..))) => {
-            Some(x)
-        }
+        (_, [key], _, Expr::Lit(x @ Scalar::Float(0.0..))) if key.is_numeric() => Some(x),
         (_, [key], ..)
             if key.physical().numeric()
                 || matches!(key, T::Date | T::Timestamp | T::PgTimestamp | T::PgTimestampTz) =>

@@ -8,7 +8,6 @@ use super::Binder;
 use super::expression::{comparison, row};
 use super::naming::function_name;
 use crate::SqlType::{self, Bool, Date, Float, Int, Json, List, PgInterval, PgTimestampTz, Time};
-use crate::plan::ColumnId;
 use crate::syntax::unnested;
 use crate::typing::postgres::Target;
 use crate::typing::{self, Typed};
@@ -40,8 +39,6 @@ fn constant_argument(function: &str) -> Option<(usize, Scalar)> {
 pub(super) struct ParameterTypes {
     /// By index from 0. Each is None until it is known.
     pub known: RefCell<Vec<Option<Target>>>,
-    /// The placeholders that have their type from a column, whose declaration may narrow it.
-    pub beside_columns: RefCell<Vec<(usize, ColumnId)>>,
     /// Values that stand in for the placeholders where a constant is needed. The others are null.
     pub samples: RefCell<BTreeMap<usize, Scalar>>,
 }
@@ -277,12 +274,6 @@ impl Binder<'_> {
         }
         let known = self.exprs(&known)?;
         let ty = self.common_type(&known)?;
-        if let [only] = &known[..]
-            && let Some(column) = ColumnId::of(&only.expr).filter(|_| ty == Int)
-        {
-            let indexes = unknown.iter().filter_map(|e| placeholder(e));
-            types.beside_columns.borrow_mut().extend(indexes.map(|index| (index, column)));
-        }
         if ty != SqlType::Null {
             unknown.into_iter().for_each(|e| _ = self.expect_parameter(e, ty.clone()));
         }

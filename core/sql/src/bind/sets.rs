@@ -67,7 +67,8 @@ impl Binder<'_> {
                 let (other, at) = typed().find(|(v, _)| differs(v)).unwrap_or((first, &queries[0]));
                 let why = format!(
                     "the column {name} of a {keyword} is both {} and {}: add a CAST",
-                    first.ty, other.ty
+                    first.ty.widened(),
+                    other.ty.widened()
                 );
                 error(first_item(at), &why).with_state(SqlState::DatatypeMismatch)
             })?;

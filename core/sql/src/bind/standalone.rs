@@ -15,7 +15,8 @@ use wellhead_expr::expr::text::{SourceText, parser_of_tokens, tokenize};
 /// Any name is a column of the type that `type_of` returns, and the result reads it by that name.
 /// Call it within [`crate::with_large_stack`].
 pub fn bind_expression(text: &str, type_of: &dyn Fn(&str) -> SqlType) -> Result<Typed> {
-    bind_in(Some(Postgres::default()), text, type_of)
+    let value = bind_in(Some(Postgres::default()), text, type_of)?;
+    Ok(if value.ty == SqlType::Numeric { crate::typing::postgres::to_engine(value) } else { value })
 }
 
 /// Without `postgres`, it has the engine's typing, as a stored classic view does.

@@ -62,12 +62,14 @@ impl Binder<'_> {
             version.position.annotate(&e.wrapped(Code::INVALID_ARG, format!("{rule}: {e}")))
         };
         let mut time = typed_constant(&version.time, self.text).map_err(refuse)?;
-        if let Some(pg) = self.postgres().filter(|_| time.ty != Int) {
+        if let Some(pg) = self.postgres().filter(|_| !time.ty.is_integer()) {
             time = typing::postgres::to_engine(
                 pg.convert(time, &SqlType::PgTimestampTz).map_err(refuse)?,
             );
         }
-        if !time.expr.columns().is_empty() || !matches!(time.ty, Timestamp | Date | String | Int) {
+        if !time.expr.columns().is_empty()
+            || !matches!(time.ty.widened(), Timestamp | Date | String | Int)
+        {
             return Err(refuse(Error::invalid_arg(format!("{} is not one", version.time))));
         }
         Ok(Some(typing::cast(time, &Timestamp)?.expr))

@@ -4,7 +4,7 @@
 
 use super::cursor::TokenCursor;
 use crate::syntax::{Column, ColumnRules, Constraints, Options};
-use crate::typing::postgres::Target;
+use crate::typing::postgres::{FIXED_NUMERIC, Target};
 use crate::{RowScope, SqlType, with_large_stack};
 use sqlparser::tokenizer::Token;
 use wellhead_base::{Error, Result};
@@ -102,9 +102,10 @@ pub(super) fn check(constraints: &Constraints, table: &str, columns: &[Column]) 
     })
 }
 
-/// Gives milliseconds to an event time, and to all times unless the format is plain JSON. So do the
-/// columns of an application, whose builders have no other timestamps.
-pub(super) fn fit_time_types(
+/// Gives milliseconds to an event time, to times that records have as numbers, and to the columns
+/// of an application. Those have the builders' types, so their integers have 64 bits. Their
+/// numerics have one scale, and so have those of a format with a schema.
+pub(super) fn fit_types(
     columns: &mut [Column],
     with: &Options,
     watermark: Option<&str>,
@@ -114,20 +115,43 @@ pub(super) fn fit_time_types(
         Some((_, Scalar::String(value))) => Some(value.as_str()),
         _ => None,
     };
-    let format = text("format").or(text("value_format")).unwrap_or("json");
-    let is_foreign = !format.eq_ignore_ascii_case("json") || text("timestamp_unit").is_some();
+    let has_numbers = text("timestamp_unit").is_some()
+        || ["format", "value_format", "key_format"]
+            .into_iter()
+            .any(|option| text(option).is_some_and(|name| name.eq_ignore_ascii_case("int64")));
+
+    let has_schema = ["format", "value_format", "key_format"]
+        .into_iter()
+        .filter_map(text)
+        .any(|name| !["json", "csv", "text"].iter().any(|plain| plain.eq_ignore_ascii_case(name)));
 
     for column in columns {
+        if has_schema || is_application {
+            column.ty = with_fixed_scale(&column.ty);
+        }
         let is_event_time =
             watermark.or(text("timestamp")).is_some_and(|c| c.eq_ignore_ascii_case(&column.name));
-        if is_foreign || is_event_time || is_application {
+        if has_numbers || is_event_time || is_application {
             column.ty = with_millis(&column.ty);
+        }
+        if is_application {
+            column.ty = column.ty.widened();
         }
         column.is_instant = column.ty == SqlType::Timestamp;
     }
 }
 
-fn with_millis(ty: &SqlType) -> SqlType {
+/// The type with one scale for each `numeric`.
+pub fn with_fixed_scale(ty: &SqlType) -> SqlType {
+    match ty {
+        SqlType::Numeric => FIXED_NUMERIC,
+        SqlType::List(of) => SqlType::List(Box::new(with_fixed_scale(of))),
+        other => other.clone(),
+    }
+}
+
+/// The type with milliseconds in its timestamps.
+pub fn with_millis(ty: &SqlType) -> SqlType {
     match ty {
         SqlType::PgTimestamp | SqlType::PgTimestampTz => SqlType::Timestamp,
         SqlType::List(of) => SqlType::List(Box::new(with_millis(of))),

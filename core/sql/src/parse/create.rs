@@ -162,12 +162,7 @@ impl TokenCursor<'_> {
                 }
                 if let Some(text) = declaration {
                     let watermark = list.watermark.as_ref().map(|(column, ..)| column.as_str());
-                    constraints::fit_time_types(
-                        &mut list.stored,
-                        &with,
-                        watermark,
-                        self.is_application,
-                    );
+                    constraints::fit_types(&mut list.stored, &with, watermark, self.is_application);
                     constraints::check(&list.constraints, &name, &list.stored)?;
                     with.push((option::DECLARATION.to_owned(), self.with_clause(text).into()));
                 }

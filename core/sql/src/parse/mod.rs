@@ -12,7 +12,7 @@ mod stored;
 mod streaming;
 pub(crate) mod window_table;
 
-pub use constraints::{parse_constraints, with_column};
+pub use constraints::{parse_constraints, with_column, with_fixed_scale, with_millis};
 pub(crate) use cursor::is_word;
 pub use cursor::{is_clause_keyword, name, offset, quoted};
 pub use query::{parse_definition, parse_query};

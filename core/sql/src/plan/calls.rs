@@ -26,7 +26,8 @@ pub struct AggregateCall {
     pub order_by: Vec<SortKey>,
     pub limit: Option<u32>,
     pub ignore_nulls: bool,
-    /// The scale of a mean of decimals, unless it is the default.
+    /// The scale of a mean of decimals, unless it is the default. A sum of ints that has it is a
+    /// decimal of that precision.
     pub scale: Option<u8>,
 }
 

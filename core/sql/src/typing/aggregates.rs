@@ -7,14 +7,27 @@ use super::{Typed, cast, postgres, sort_key};
 use wellhead_base::Result;
 use wellhead_expr::Type;
 use wellhead_expr::decimal::DIGITS_MAX;
-use wellhead_expr::expr::Expr;
+use wellhead_expr::expr::{Expr, call};
 use wellhead_expr::logical::SqlType;
+
+const SUM_DIGITS: u8 = 30;
+/// The type of a sum of `bigint`.
+pub const SUM_TYPE: SqlType = SqlType::Decimal { precision: SUM_DIGITS, scale: 0 };
+
+/// A sum of `bigint` as an int, for the engine's and the user's functions. Any other value is
+/// unchanged.
+pub fn sum_as_int(value: Typed) -> Typed {
+    if value.ty != SUM_TYPE {
+        return value;
+    }
+    Typed::new(value.expr.cast(Type::Int), SqlType::Int)
+}
 
 /// How an engine's aggregate computes that of SQL.
 #[derive(Clone, Debug)]
 pub struct AggregateTyping {
     pub argument: Typed,
-    /// The scale of a mean of decimals, if the engine's default is too small.
+    /// See [`crate::plan::AggregateCall::scale`].
     pub scale: Option<u8>,
     result: Outcome,
 }
@@ -25,6 +38,8 @@ enum Outcome {
     Physical,
     /// One of the values, or a list of them.
     Values,
+    /// A number of this type.
+    Number(SqlType),
     Duration,
     PackedInterval,
     EpochMillis(SqlType),
@@ -63,6 +78,19 @@ pub fn aggregate(function: &str, argument: Typed) -> Result<AggregateTyping> {
             let ty = if is_average { SqlType::Timestamp } else { ty };
             (cast(argument, &SqlType::Int)?, Outcome::EpochMillis(ty))
         }
+        (_, SqlType::Numeric) if function.ends_with("_distinct") || family == "collect_set" => {
+            let trimmed = Typed::new(call("_pg_trim_scale", [argument.expr]), SqlType::Numeric);
+            let fixed = if family == "sum" { postgres::to_engine(trimmed) } else { trimmed };
+            (fixed, Outcome::Physical)
+        }
+        (_, SqlType::Numeric)
+            if is_average || family.starts_with("var") || family.starts_with("std") =>
+        {
+            (cast(argument, &SqlType::Float)?, Outcome::Physical)
+        }
+        ("quantile_disc", SqlType::Numeric) => (postgres::to_engine(argument), Outcome::Physical),
+        ("sum", SqlType::SmallInt | SqlType::Integer) => (argument, Outcome::Physical),
+        ("bit_and" | "bit_or" | "bit_xor", ty) if ty.is_integer() => (argument, Outcome::Values),
         ("string_agg", ty) if !ty.is_physical() => {
             (cast(argument, &SqlType::String)?, Outcome::Physical)
         }
@@ -78,6 +106,15 @@ pub fn aggregate(function: &str, argument: Typed) -> Result<AggregateTyping> {
 }
 
 impl AggregateTyping {
+    /// PostgreSQL's sum of `bigint`, which is a numeric. Only if `is_wide` can it exceed 64 bits.
+    pub fn numeric_sum(argument: Typed, is_wide: bool) -> AggregateTyping {
+        AggregateTyping {
+            argument,
+            scale: is_wide.then_some(SUM_DIGITS),
+            result: Outcome::Number(SUM_TYPE),
+        }
+    }
+
     /// The value of the aggregate, given the engine's result and its type.
     pub fn finish(&self, result: Expr, physical: &Type) -> Result<Typed> {
         let (result, of) = (Typed::new(result, physical.into()), self.argument.ty.clone());
@@ -86,7 +123,8 @@ impl AggregateTyping {
             Outcome::Values if matches!(physical, Type::List(_)) => {
                 result.with_type(SqlType::List(Box::new(of)))
             }
-            Outcome::Physical | Outcome::Values => result,
+            Outcome::Number(ty) if result.ty != *ty => cast(result, ty)?,
+            Outcome::Physical | Outcome::Values | Outcome::Number(_) => result,
             Outcome::Duration => duration(result),
             Outcome::PackedInterval => Typed::of_packed(result.expr),
             Outcome::EpochMillis(ty) => cast(result, ty)?,

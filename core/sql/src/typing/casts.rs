@@ -16,6 +16,7 @@ pub fn cast(value: Typed, to: &SqlType) -> Result<Typed> {
     if matches!(to, SqlType::PgTimestamp | SqlType::PgTimestampTz | SqlType::PgInterval) {
         return crate::Postgres::default().convert(postgres::from_engine(value), to);
     }
+    let value = value.widened();
     let expr = match (&value.ty, to) {
         (Null, Null) | (Time, Time | String) | (Interval, Interval | String) => value.expr,
         (Null, _) if *to != Date => Expr::Lit(Scalar::Null).cast(to.physical()),
@@ -84,17 +85,13 @@ pub(super) fn uncounted(value: Typed) -> Typed {
     }
 }
 
-/// Normalizes the text of a source's time, interval or UUID, so that equal values are equal.
+/// Normalizes the text of a source's time of day, interval or UUID, so that equal values are equal.
 pub fn scanned(column: Typed) -> Typed {
     match column.ty {
         SqlType::Time => Typed::of_micros(column.micros()),
         SqlType::Interval => Typed::of_packed(column.packed()),
         SqlType::PgInterval => postgres::of_packed(postgres::packed(column)),
         SqlType::PgUuid => Typed::new(call("_pg_uuid", [column.expr]), SqlType::PgUuid),
-        SqlType::PgTimestamp | SqlType::PgTimestampTz => {
-            let ty = column.ty.clone();
-            postgres::of_micros(postgres::micros(column), &ty)
-        }
         _ => column,
     }
 }

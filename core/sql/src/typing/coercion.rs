@@ -67,6 +67,7 @@ pub fn common_type(values: &[Typed]) -> Result<SqlType> {
 
 /// Keys of one physical type that are equal if `a = b`.
 pub fn join_keys(a: Typed, b: Typed) -> Result<(Typed, Typed)> {
+    let (a, b) = (a.widened(), b.widened());
     let is_exact = |v: &Typed| matches!(v.ty, SqlType::Int | SqlType::Decimal { .. });
     if a.ty == SqlType::Json && is_exact(&b) {
         let converted = cast(a.clone(), &b.ty)?.expr;
@@ -87,6 +88,7 @@ pub fn sort_key(value: Typed) -> Typed {
     match value.ty {
         SqlType::Interval => Typed::new(value.millis(), SqlType::Duration),
         SqlType::PgInterval => super::postgres::interval_length(value),
+        SqlType::Numeric => super::postgres::numeric::key(value),
         _ => value,
     }
 }

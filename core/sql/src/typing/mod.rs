@@ -20,7 +20,7 @@ mod template;
 mod tests;
 mod typed;
 
-pub use aggregates::{AggregateTyping, aggregate};
+pub use aggregates::{AggregateTyping, SUM_TYPE, aggregate, sum_as_int};
 pub use arithmetic::DayCounts;
 pub use casts::{cast, scanned, try_cast, typed_literal};
 pub use coercion::{case, common_type, condition, join_keys, sort_key};

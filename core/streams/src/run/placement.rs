@@ -21,6 +21,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use wellhead_base::Result;
 use wellhead_base::btree::CollectBTree;
 use wellhead_client::RecordSet;
+use wellhead_expr::Field;
 use wellhead_record::partitioner::Partitioner;
 use wellhead_streams_engine::engine::{
     KeyEncoding, KeyGroup, key_groups, partition_of, short_name, upstream_subtopologies,
@@ -109,6 +110,7 @@ pub fn without_self_joins(plan: &Checked) -> Checked {
 /// Re-encodes a source's keys as a repartition would. The producer's encoding may differ.
 pub struct KeyReader {
     codec: Option<(SourceDecoder, Box<dyn Encoder>)>,
+    key: Vec<Field>,
     checks_empty: bool,
     checks_missing: bool,
 }
@@ -136,7 +138,12 @@ impl KeyReader {
         }
         let is_stream = source.kind == SourceKind::Stream;
         let checks_missing = is_stream && group.groups_nulls;
-        Ok(KeyReader { codec, checks_empty: checks_missing || !is_stream, checks_missing })
+        Ok(KeyReader {
+            codec,
+            key: source.key.clone(),
+            checks_empty: checks_missing || !is_stream,
+            checks_missing,
+        })
     }
 
     fn is_checked(&self, key: Option<&[u8]>) -> bool {
@@ -181,7 +188,11 @@ impl KeyReader {
         }
         decoded.stop.map_or(Ok(()), Err)?;
         let mut keys = Rows::default();
-        encoder.encode(&rows::key_columns(&decoded.columns), &mut keys.bytes, &mut keys.ends)?;
+        encoder.encode(
+            &rows::key_columns(&self.key, &decoded.columns),
+            &mut keys.bytes,
+            &mut keys.ends,
+        )?;
         records.into_iter().zip(keys.iter()).for_each(|(record, key)| each(record, key));
         Ok(())
     }

@@ -5,14 +5,15 @@ use super::column::{AggregateFunction, PerGroupAccumulator, reject_retraction};
 use crate::state::rows::{corrupt_row, put_bytes, take, take_bytes, take_f64, take_i64};
 use crate::types::Type;
 use arrow_array::cast::AsArray;
-use arrow_array::types::{Decimal128Type, Float64Type, Int64Type, TimestampMillisecondType};
+use arrow_array::types::{Decimal128Type, Float64Type};
 use arrow_array::{
     Array, ArrayRef, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array,
-    StringArray, TimestampMillisecondArray,
+    StringArray,
 };
 use std::marker::PhantomData;
 use std::sync::Arc;
 use wellhead_base::Result;
+use wellhead_expr::types::integers;
 
 /// `count(*)`, or with an argument the number of non-null values.
 pub struct Count {
@@ -90,40 +91,20 @@ trait MinMaxValue: Clone + Send + 'static {
 
 impl MinMaxValue for i64 {
     fn rows(a: &ArrayRef) -> impl Fn(usize) -> i64 + '_ {
-        let a = a.as_primitive::<Int64Type>();
-        |i| a.value(i)
+        let values = integers::values(a);
+        |i| values[i]
     }
     fn less(&self, other: &Self) -> bool {
         self < other
     }
-    fn column(values: impl Iterator<Item = Option<Self>>, _: &Type) -> ArrayRef {
-        Arc::new(values.collect::<Int64Array>())
+    fn column(values: impl Iterator<Item = Option<Self>>, ty: &Type) -> ArrayRef {
+        integers::typed(values.collect(), ty)
     }
     fn write(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.to_be_bytes());
     }
     fn read(from: &mut &[u8]) -> Result<Self> {
         take_i64(from)
-    }
-}
-#[derive(Clone)]
-struct Time(i64);
-impl MinMaxValue for Time {
-    fn rows(a: &ArrayRef) -> impl Fn(usize) -> Time + '_ {
-        let a = a.as_primitive::<TimestampMillisecondType>();
-        |i| Time(a.value(i))
-    }
-    fn less(&self, other: &Self) -> bool {
-        self.0 < other.0
-    }
-    fn column(values: impl Iterator<Item = Option<Self>>, _: &Type) -> ArrayRef {
-        Arc::new(values.map(|v| v.map(|t| t.0)).collect::<TimestampMillisecondArray>())
-    }
-    fn write(&self, out: &mut Vec<u8>) {
-        self.0.write(out);
-    }
-    fn read(from: &mut &[u8]) -> Result<Self> {
-        take_i64(from).map(Time)
     }
 }
 /// NaN is the greatest, as in SQL's order of floats.
@@ -284,10 +265,9 @@ pub fn min_max(t: &Type, max: bool) -> Box<dyn Accumulator> {
     match t {
         Type::Float => of::<f64>(t, max),
         Type::Decimal { .. } => of::<i128>(t, max),
-        Type::Timestamp => of::<Time>(t, max),
         Type::Bool => of::<bool>(t, max),
         Type::String | Type::Json => of::<String>(t, max),
-        Type::Bytes => of::<Vec<u8>>(t, max),
+        Type::Bytes | Type::Numeric => of::<Vec<u8>>(t, max),
         _ => of::<i64>(t, max),
     }
 }

@@ -1,23 +1,23 @@
-//! The population covariance. Its sums have twice a float's digits, so that neither large means nor
-//! retractions cancel them.
+//! The population covariance. Its sums are exact, so that neither large means nor retractions
+//! cancel them.
 
 use super::column::AggregateFunction;
-use super::sums::CompensatedSum;
+use super::exact_sum::ExactSum;
 use super::variance::{MAGNITUDE_MAX, halves};
-use crate::state::rows::{take_f64, take_i64};
+use crate::state::rows::take_i64;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Float64Type;
 use arrow_array::{Array, ArrayRef, Float64Array};
 use std::sync::Arc;
 use wellhead_base::Result;
 
-#[derive(Clone, Copy, Default)]
+#[derive(Default)]
 pub struct CoMoments {
     count: i64,
     /// The number of pairs with a NaN, an infinity or another value too large to multiply.
     out_of_range: i64,
     /// Of each variable, and of their products.
-    sums: [CompensatedSum; 3],
+    sums: [ExactSum; 3],
 }
 
 /// `x * y` and its rounding error (Dekker's algorithm).
@@ -44,7 +44,7 @@ impl CoMoments {
             return (self.count > 0).then_some(f64::NAN);
         }
         let n = self.count as f64;
-        let [(x, x_rest), (y, y_rest), (xy, xy_rest)] = self.sums.map(CompensatedSum::parts);
+        let [(x, x_rest), (y, y_rest), (xy, xy_rest)] = self.sums.each_ref().map(ExactSum::parts);
 
         // The product of the sums, divided by n, with the rounding errors of both steps.
         let (p, p_rest) = product(x, y);
@@ -85,7 +85,7 @@ impl AggregateFunction for Covariance {
     fn merge(&self, into: &mut CoMoments, from: CoMoments) {
         into.count += from.count;
         into.out_of_range += from.out_of_range;
-        into.sums.iter_mut().zip(from.sums).for_each(|(into, from)| into.merge(from));
+        into.sums.iter_mut().zip(&from.sums).for_each(|(into, from)| into.merge(from));
     }
 
     fn output<'a>(&self, states: impl Iterator<Item = &'a CoMoments> + Clone) -> Result<ArrayRef> {
@@ -104,8 +104,12 @@ impl AggregateFunction for Covariance {
             ..CoMoments::default()
         };
         for sum in &mut s.sums {
-            *sum = CompensatedSum { sum: take_f64(from)?, error: take_f64(from)? };
+            *sum = ExactSum::take(from)?;
         }
         Ok(s)
+    }
+
+    fn heap_bytes(&self, states: &[CoMoments]) -> usize {
+        states.iter().flat_map(|s| &s.sums).map(ExactSum::heap_bytes).sum()
     }
 }

@@ -10,12 +10,14 @@ mod covariance;
 mod distinct;
 #[cfg(test)]
 mod duckdb_tests;
+mod exact_sum;
 pub(crate) mod index;
 pub(crate) mod journal;
 mod lists;
 pub(crate) mod migrate;
 mod multiset;
 
+mod numeric_sum;
 mod ordered;
 mod percentile;
 mod percentile_value;
@@ -112,6 +114,7 @@ pub fn accumulator(a: &Agg, schema: &Schema, table: bool) -> Result<Box<dyn Accu
     Ok(match (family(&a.function), arg) {
         ("count", arg) => Box::new(basic::Count::new(arg.is_some())),
         ("sum", Some(Type::Int)) => Box::new(sums::SumInteger::<i64>::new(out, None)),
+        ("sum", Some(Type::Numeric)) => column(numeric_sum::NumericSum),
         ("sum", Some(Type::Decimal { .. })) => Box::new(sums::SumInteger::<i128>::new(out, None)),
         ("mean", Some(Type::Decimal { scale, .. })) => {
             Box::new(sums::SumInteger::<i128>::new(out, Some(scale)))
@@ -238,7 +241,10 @@ fn floats(arg: Option<&ArrayRef>) -> Float64Array {
 pub(crate) fn encoded(ty: &[Type; 1], arg: Option<&ArrayRef>, layout: Layout) -> Rows {
     let arg = arg.expect("the function has an argument");
     let mut out = Rows::default();
-    rows::encode(ty, &rows::key_columns(std::slice::from_ref(arg)), arg.len(), layout, &mut out);
+    // A numeric sorts in either layout, and keeps its scale in this one.
+    let layout = if ty[0] == Type::Numeric { Layout::Plain } else { layout };
+    let columns = rows::with_canonical_floats(std::slice::from_ref(arg));
+    rows::encode(ty, &columns, arg.len(), layout, &mut out);
     out
 }
 

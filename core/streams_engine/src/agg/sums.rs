@@ -3,10 +3,11 @@
 //!
 //! The stored state is the sum and the count. A flag bit in the count announces that extra data.
 
+use super::exact_sum::ExactSum;
 use super::{Accumulator, floats};
 use crate::decimal;
 use crate::expr::decimal_column;
-use crate::state::rows::{take, take_f64, take_u64};
+use crate::state::rows::{take, take_u64};
 use crate::types::Type;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{ArrowPrimitiveType, Decimal128Type, Int64Type};
@@ -173,6 +174,13 @@ impl<N: WrappingInteger> SumInteger<N> {
     }
 }
 impl<N: WrappingInteger + Into<i128>> SumInteger<N> {
+    /// The sum of 64-bit integers, with its overflows.
+    fn wide_sum(&self, slot: u32) -> Option<i128> {
+        let wraps = i128::from(self.all.wraps.get(&slot).copied().unwrap_or(0));
+        let sum: i128 = self.all.sums[slot as usize].into();
+        (wraps << 64).checked_add(sum).filter(|_| self.all.counts[slot as usize] != 0)
+    }
+
     fn mean(&self, slot: u32, input_scale: u8) -> Option<i128> {
         let (count, sum) = (self.all.counts[slot as usize], self.all.sums[slot as usize].into());
         let wraps = i256::from_parts(0, self.all.wraps.get(&slot).copied().unwrap_or(0).into());
@@ -209,6 +217,7 @@ impl<N: WrappingInteger + Into<i128>> Accumulator for SumInteger<N> {
     fn output(&self, slots: &[u32]) -> Result<ArrayRef> {
         let one = |s: &u32| match self.mean_input_scale {
             Some(input_scale) => self.mean(*s, input_scale),
+            None if size_of::<N>() == 8 => self.wide_sum(*s),
             None => self.all.get(*s).map(Into::into),
         };
         let results = slots.iter().map(one);
@@ -234,60 +243,25 @@ impl<N: WrappingInteger + Into<i128>> Accumulator for SumInteger<N> {
     }
 }
 
-/// Neumaier's compensated summation. Except in contrived cases, the order of rows changes the
-/// result by less than one ulp.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct CompensatedSum {
-    pub sum: f64,
-    pub error: f64,
-}
-impl CompensatedSum {
-    pub fn add(&mut self, v: f64) {
-        let next = self.sum + v;
-        self.error +=
-            if self.sum.abs() >= v.abs() { (self.sum - next) + v } else { (v - next) + self.sum };
-        self.sum = next;
-    }
-    pub fn merge(&mut self, o: CompensatedSum) {
-        self.add(o.sum);
-        self.error += o.error;
-    }
-    /// The rounded sum and its error.
-    pub fn parts(self) -> (f64, f64) {
-        let sum = self.sum + self.error;
-        (sum, (self.sum - sum) + self.error)
-    }
-    pub fn put(self, out: &mut Vec<u8>) {
-        [self.sum, self.error]
-            .iter()
-            .for_each(|x| out.extend_from_slice(&x.to_bits().to_be_bytes()));
-    }
-    fn total(self) -> f64 {
-        // Only an earlier release's state can contain infinities, which make the error term
-        // invalid.
-        if self.error.is_finite() { self.sum + self.error } else { self.sum }
-    }
-}
-
 /// Values from this magnitude on are summed separately, in units of `HUGE_UNIT`, so that neither
 /// sum can overflow.
 const HUGE: f64 = f64::from_bits((1023 + 960) << 52);
 const HUGE_UNIT: f64 = (1u128 << 64) as f64;
 
 /// A slot's non-finite and huge values.
-#[derive(Clone, Copy, Default, PartialEq)]
+#[derive(Clone, Default, PartialEq)]
 struct SpecialValues {
     infinite: i64,
     minus_infinite: i64,
     nans: i64,
-    huge: CompensatedSum,
+    huge: ExactSum,
 }
 
 /// The sum of floats, or their mean.
 #[derive(Default)]
 pub struct SumFloat {
     mean: bool,
-    sums: Vec<CompensatedSum>,
+    sums: Vec<ExactSum>,
     counts: Vec<i64>,
     special: SparseSlots<SpecialValues>,
 }
@@ -336,11 +310,11 @@ impl SumFloat {
 }
 impl Accumulator for SumFloat {
     fn resize(&mut self, slots: usize) {
-        self.sums.resize(slots, CompensatedSum::default());
+        self.sums.resize(slots, ExactSum::default());
         self.counts.resize(slots, 0);
     }
     fn reset(&mut self, slot: u32) {
-        self.sums[slot as usize] = CompensatedSum::default();
+        self.sums[slot as usize] = ExactSum::default();
         self.counts[slot as usize] = 0;
         if !self.special.is_empty() {
             self.special.remove(&slot);
@@ -355,15 +329,15 @@ impl Accumulator for SumFloat {
         Ok(())
     }
     fn merge(&mut self, into: u32, from: u32) -> Result<()> {
-        let sum = self.sums[from as usize];
-        self.sums[into as usize].merge(sum);
+        let sum = self.sums[from as usize].clone();
+        self.sums[into as usize].merge(&sum);
         self.counts[into as usize] += self.counts[from as usize];
-        if let Some(o) = self.special.get(&from).copied() {
+        if let Some(o) = self.special.get(&from).cloned() {
             let to = self.special.entry(into).or_default();
             to.infinite += o.infinite;
             to.minus_infinite += o.minus_infinite;
             to.nans += o.nans;
-            to.huge.merge(o.huge);
+            to.huge.merge(&o.huge);
         }
         Ok(())
     }
@@ -385,19 +359,20 @@ impl Accumulator for SumFloat {
     }
     fn read(&mut self, slot: u32, from: &mut &[u8]) -> Result<()> {
         self.reset(slot);
-        self.sums[slot as usize] = CompensatedSum { sum: take_f64(from)?, error: take_f64(from)? };
+        self.sums[slot as usize] = ExactSum::take(from)?;
         let (count, extended) = take_count(from)?;
         self.counts[slot as usize] = count;
         if extended {
             let (infinite, minus_infinite, nans) =
                 (i64::take(from)?, i64::take(from)?, i64::take(from)?);
-            let huge = CompensatedSum { sum: take_f64(from)?, error: take_f64(from)? };
+            let huge = ExactSum::take(from)?;
             self.special.insert(slot, SpecialValues { infinite, minus_infinite, nans, huge });
         }
         Ok(())
     }
     fn bytes(&self) -> usize {
-        self.sums.capacity() * 24 + self.special.capacity() * size_of::<(u32, SpecialValues)>()
+        self.sums.capacity() * (size_of::<ExactSum>() + 8)
+            + self.special.capacity() * size_of::<(u32, SpecialValues)>()
     }
 }
 
@@ -422,8 +397,7 @@ pub(super) fn widen(
         Error::new(Code::STATE, format!("a sum is too large to be converted to {to}"))
     })?;
     if *to == Type::Float {
-        let rounded = sum as f64;
-        CompensatedSum { sum: rounded, error: (sum - rounded as i128) as f64 }.put(out);
+        ExactSum::of_integer(sum).put(out);
     } else {
         sum.put(out);
     }

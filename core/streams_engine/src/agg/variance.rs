@@ -2,21 +2,21 @@
 //! affects at most the last digit.
 
 use super::column::AggregateFunction;
+use super::exact_sum::ExactSum;
 use super::floats;
-use super::sums::CompensatedSum;
-use crate::state::rows::{take_f64, take_i64};
+use crate::state::rows::take_i64;
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, BooleanArray, Float64Array};
 use std::sync::Arc;
 use wellhead_base::Result;
 
-#[derive(Clone, Copy, Default)]
+#[derive(Default)]
 pub struct Moments {
     count: i64,
     /// The number of NaNs, infinities and other values too large to square.
     out_of_range: i64,
-    sum: CompensatedSum,
-    squares: CompensatedSum,
+    sum: ExactSum,
+    squares: ExactSum,
 }
 
 /// The square of a larger value could overflow or lose its error term.
@@ -48,8 +48,8 @@ impl Moments {
     fn merge(&mut self, o: &Moments) {
         self.count += o.count;
         self.out_of_range += o.out_of_range;
-        self.sum.merge(o.sum);
-        self.squares.merge(o.squares);
+        self.sum.merge(&o.sum);
+        self.squares.merge(&o.squares);
     }
     /// The population variance, or the sample variance with Bessel's correction.
     fn variance(&self, sample: bool) -> Option<f64> {
@@ -110,10 +110,15 @@ impl AggregateFunction for Variance {
     }
     fn read(&self, from: &mut &[u8]) -> Result<Moments> {
         let (count, out_of_range) = (take_i64(from)?, take_i64(from)?);
-        let mut exact = || -> Result<CompensatedSum> {
-            Ok(CompensatedSum { sum: take_f64(from)?, error: take_f64(from)? })
-        };
-        Ok(Moments { count, out_of_range, sum: exact()?, squares: exact()? })
+        Ok(Moments {
+            count,
+            out_of_range,
+            sum: ExactSum::take(from)?,
+            squares: ExactSum::take(from)?,
+        })
+    }
+    fn heap_bytes(&self, states: &[Moments]) -> usize {
+        states.iter().map(|s| s.sum.heap_bytes() + s.squares.heap_bytes()).sum()
     }
 }
 

@@ -14,7 +14,7 @@
 //! | type | values |
 //! |---|---|
 //! | int, timestamp, the bits of a float | packed |
-//! | string, json, bytes | their lengths, packed, and then all their bytes |
+//! | string, json, bytes, numeric | their lengths, packed, and then all their bytes |
 //! | others | a length and a row of that one column each |
 
 use crate::chunk::{Chunk, Op, Origin};
@@ -24,14 +24,14 @@ use crate::state::rows::{
 };
 use crate::types::{Schema, Type};
 use arrow_array::cast::AsArray;
-use arrow_array::types::{Float64Type, Int64Type, TimestampMillisecondType};
-use arrow_array::{
-    Array, ArrayRef, BinaryArray, Float64Array, Int64Array, StringArray, TimestampMillisecondArray,
-};
+use arrow_array::types::Float64Type;
+use arrow_array::{Array, ArrayRef, BinaryArray, Float64Array, Int64Array, StringArray};
 use arrow_buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
 use std::slice;
 use std::sync::Arc;
 use wellhead_base::Result;
+use wellhead_expr::numeric;
+use wellhead_expr::types::integers;
 
 /// The most rows of an encoded chunk.
 pub(crate) const ROWS_MAX: usize = 4096;
@@ -132,9 +132,8 @@ fn put_column(out: &mut Vec<u8>, ty: &Type, column: &ArrayRef) {
     });
 
     match ty {
-        Type::Int => put_integers(out, column.as_primitive::<Int64Type>().values()),
-        Type::Timestamp => {
-            put_integers(out, column.as_primitive::<TimestampMillisecondType>().values());
+        Type::Int | Type::Timestamp | Type::Micros { .. } => {
+            put_integers(out, integers::values(column));
         }
         Type::Float => {
             put_integers(out, column.as_primitive::<Float64Type>().values().inner().typed_data());
@@ -143,7 +142,7 @@ fn put_column(out: &mut Vec<u8>, ty: &Type, column: &ArrayRef) {
             let texts = column.as_string::<i32>();
             put_strings(out, texts.value_offsets(), texts.value_data());
         }
-        Type::Bytes => {
+        Type::Bytes | Type::Numeric => {
             let values = column.as_binary::<i32>();
             put_strings(out, values.value_offsets(), values.value_data());
         }
@@ -163,9 +162,8 @@ fn take_column(from: &mut &[u8], ty: &Type, len: usize) -> Result<ArrayRef> {
     })?;
 
     Ok(match ty {
-        Type::Int => Arc::new(Int64Array::new(take_integers(from, len)?.into(), nulls)),
-        Type::Timestamp => {
-            Arc::new(TimestampMillisecondArray::new(take_integers(from, len)?.into(), nulls))
+        Type::Int | Type::Timestamp | Type::Micros { .. } => {
+            integers::typed(Int64Array::new(take_integers(from, len)?.into(), nulls), ty)
         }
         Type::Float => {
             let bits = Buffer::from_vec(take_integers(from, len)?);
@@ -175,9 +173,14 @@ fn take_column(from: &mut &[u8], ty: &Type, len: usize) -> Result<ArrayRef> {
             let (offsets, bytes) = take_strings(from, len)?;
             Arc::new(StringArray::try_new(offsets, bytes, nulls).map_err(|_| corrupt_row())?)
         }
-        Type::Bytes => {
+        Type::Bytes | Type::Numeric => {
             let (offsets, bytes) = take_strings(from, len)?;
-            Arc::new(BinaryArray::new(offsets, bytes, nulls))
+            let values = BinaryArray::new(offsets, bytes, nulls);
+            let is_corrupt = |bytes| numeric::decode(bytes).is_none();
+            if *ty == Type::Numeric && values.iter().flatten().any(is_corrupt) {
+                return Err(corrupt_row());
+            }
+            Arc::new(values)
         }
         Type::Bool | Type::Decimal { .. } | Type::List(_) | Type::Map(..) | Type::Struct(_) => {
             let values: Vec<_> =

@@ -373,7 +373,8 @@ impl SinkWriter {
 
     fn encode_keys(&mut self, chunk: &Chunk) -> Result<OutputBatch> {
         let mut b = self.new_batch(chunk);
-        let keys = rows::key_columns(&picked(chunk, &self.key));
+        let fields = self.key.iter().map(|at| &chunk.schema.fields()[*at]);
+        let keys = rows::key_columns(fields, &picked(chunk, &self.key));
         match &mut self.key_encoder {
             Some(e) => {
                 e.encode(&keys, &mut b.keys.bytes, &mut b.keys.ends)?;

@@ -143,8 +143,9 @@ impl Repartition {
             return Ok(Rows { ends: vec![0; chunk.len()], ..Rows::default() });
         };
         let encode = |chunk: &Chunk| {
-            let (columns, mut keys) =
-                (rows::key_columns(&chunk.columns[..self.key_columns]), Rows::default());
+            let columns =
+                rows::key_columns(chunk.schema.fields(), &chunk.columns[..self.key_columns]);
+            let mut keys = Rows::default();
             encoder.lock().encode(&columns, &mut keys.bytes, &mut keys.ends).map(|()| keys)
         };
         let mut keys = match encode(chunk) {

@@ -10,9 +10,10 @@ pub use outputs::{OutputEdit, output_edits};
 
 use super::compare::{StoreChange, compare, match_stores};
 use super::layout::{StoreLayout, describe, logged_stores};
-use super::lineage::{Lineage, trace_with};
+use super::lineage::{Column, Lineage, trace_with};
 use crate::evolve::table_sinks::{evicts_rows, has_dead_letters, sink_nodes};
 use crate::plan::{Checked, CheckedNode, Emit, Kind, NodeKind, NodeOp, Source, SourceKind};
+use crate::types::Type;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::btree::CollectBTree;
 
@@ -78,7 +79,8 @@ impl OutputChange {
                 || !removed.is_empty() && inputs.values().any(|i| i.renamed.contains(*name))
         };
         let is = exact_lineage(new, inputs).swap_remove(is);
-        let columns = is.columns.iter().filter(|column| !was.columns.contains(column));
+        let is_written = |new: &Column| was.columns.iter().any(|old| has_same_values(old, new));
+        let columns = is.columns.iter().filter(|column| !is_written(column));
         OutputChange {
             rows: was.rows != is.rows || shape == Kind::Stream && was.time != is.time,
             columns: columns.map(|column| column.name.clone()).collect_btree(),
@@ -208,6 +210,12 @@ fn incompatibility(plan: &Checked, store: &str) -> String {
         _ => "it",
     };
     format!("{part} needs other rows or columns than it has stored")
+}
+
+/// An int that becomes a decimal without a fraction, as a sum does, keeps its text.
+fn has_same_values(old: &Column, new: &Column) -> bool {
+    let is_widened = old.ty == Type::Int && matches!(new.ty, Type::Decimal { scale: 0, .. });
+    old.name == new.name && old.origin == new.origin && (old.ty == new.ty || is_widened)
 }
 
 /// The names of the columns that `other` lacks.

@@ -15,8 +15,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 /// The version of the entry encodings in docs/internals/state-format.md. Version 2 adds journals
-/// and exact distinct counts and quantiles; every entry of version 1 is also one of version 2.
-pub(super) const ENCODING: u32 = 2;
+/// and exact distinct counts and quantiles, and version 3 exact sums of floats. Every entry of a
+/// version is also one of the next.
+pub(super) const ENCODING: u32 = 3;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct StoreLayout {

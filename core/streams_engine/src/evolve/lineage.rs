@@ -456,6 +456,7 @@ impl Lineage {
                 self.expr(&args[0])
             }
             Expr::Call { name, args } => {
+                let (name, args) = functions::checked_call(e).unwrap_or((name, args));
                 let name = functions::canonical(name);
                 let plain = WIDTH_INDEPENDENT.contains(&name) || agg::Modifiers::parse(e).is_some();
                 let args = args.iter().map(|a| if plain { self.expr(a) } else { self.typed(a) });

@@ -5,8 +5,7 @@ use super::*;
 use crate::advice::FrontEnd;
 use crate::build::{Builder, Source, Stream, count, within};
 use crate::ops::Functions;
-use crate::plan::How;
-use crate::plan::Plan;
+use crate::plan::{How, Plan};
 use crate::{TestDriver, Type};
 use std::ops::Range;
 use std::time::Duration;
@@ -266,7 +265,7 @@ fn the_recorded_form_is_stable() {
     let plan = sql("STREAM", "int", query).check().unwrap();
     let layout = &describe(&plan)[0];
     let recorded = serde_json::json!({
-        "name": layout.name, "encoding": 2,
+        "name": layout.name, "encoding": 3,
         "kind": {"aggregate": {"window": {"tumbling": {"size_ms": 1000}}}},
         "input": "a", "steps": ["filter >(a.v, 0)"], "placement": "hash()", "time": "_timestamp",
         "key": [{"name": "g", "type": "string", "origin": "a.g"}],

@@ -10,9 +10,10 @@
 //! | type | encoding |
 //! |---|---|
 //! | bool | one byte |
-//! | int, timestamp | 8 bytes, sign bit inverted |
+//! | int, timestamps | 8 bytes, sign bit inverted |
 //! | float | 8 bytes, sign bit inverted, or all bits if negative; in keys, minus zero and NaN are normalized |
 //! | decimal | 16 bytes, sign bit inverted |
+//! | numeric | the 18 bytes of its column; in keys, without zeros at the end of its fraction |
 //! | text, JSON, bytes | in values, length-prefixed; in keys, terminated by `00 00` with zero escaped as `00 ff`, which preserves the sort order |
 //! | list | the count as a length, then the items |
 //! | struct | the fields in order |
@@ -24,15 +25,17 @@ use arrow_array::builder::{
     BinaryBuilder, BooleanBuilder, Decimal128Builder, Float64Builder, Int64Builder,
 };
 use arrow_array::cast::AsArray;
-use arrow_array::types::{Decimal128Type, Float64Type, Int64Type, TimestampMillisecondType};
+use arrow_array::types::{Decimal128Type, Float64Type};
 use arrow_array::{
     Array, ArrayRef, BinaryArray, BooleanArray, Decimal128Array, Float64Array, Int64Array,
-    StringArray, TimestampMillisecondArray,
+    StringArray,
 };
 use arrow_buffer::{NullBufferBuilder, OffsetBuffer};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_expr::decode::{Column, append_range};
+use wellhead_expr::types::integers;
+use wellhead_expr::{Field, numeric};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
@@ -78,12 +81,13 @@ impl Rows {
 
 enum TypedColumn<'a> {
     Bool(&'a BooleanArray),
-    Int(&'a Int64Array),
-    Time(&'a TimestampMillisecondArray),
+    /// Ints or timestamps.
+    Int(Int64Array),
     Float(&'a Float64Array),
     Decimal(&'a Decimal128Array),
     Text(&'a StringArray),
     Bytes(&'a BinaryArray),
+    Numeric(&'a BinaryArray),
     /// A list or map with its offsets, or a struct without, and the child columns. It is encoded
     /// as the number of entries (but for a struct), then each entry's children.
     Nested(&'a ArrayRef, Option<&'a [i32]>, Vec<TypedColumn<'a>>),
@@ -92,12 +96,12 @@ enum TypedColumn<'a> {
 fn typed<'a>(t: &Type, c: &'a ArrayRef) -> TypedColumn<'a> {
     match t {
         Type::Bool => TypedColumn::Bool(c.as_boolean()),
-        Type::Int => TypedColumn::Int(c.as_primitive::<Int64Type>()),
-        Type::Timestamp => TypedColumn::Time(c.as_primitive::<TimestampMillisecondType>()),
+        Type::Int | Type::Timestamp | Type::Micros { .. } => TypedColumn::Int(integers::as_ints(c)),
         Type::Float => TypedColumn::Float(c.as_primitive::<Float64Type>()),
         Type::Decimal { .. } => TypedColumn::Decimal(c.as_primitive::<Decimal128Type>()),
         Type::String | Type::Json => TypedColumn::Text(c.as_string::<i32>()),
         Type::Bytes => TypedColumn::Bytes(c.as_binary::<i32>()),
+        Type::Numeric => TypedColumn::Numeric(c.as_binary::<i32>()),
         Type::List(of) => {
             let list = c.as_list::<i32>();
             TypedColumn::Nested(c, Some(list.value_offsets()), vec![typed(of, list.values())])
@@ -129,12 +133,19 @@ pub(crate) fn float_from(bits: u64) -> f64 {
 fn canonical_float(x: f64) -> f64 {
     if x.is_nan() { f64::NAN } else { x + 0.0 }
 }
-/// Canonicalizes floats in key columns, so that equal keys have equal bytes and partitions.
-pub fn key_columns(columns: &[ArrayRef]) -> Vec<ArrayRef> {
+/// Canonicalizes key columns, so that equal keys have equal bytes and partitions.
+pub fn key_columns<'a>(
+    fields: impl IntoIterator<Item = &'a Field>,
+    columns: &[ArrayRef],
+) -> Vec<ArrayRef> {
+    let trimmed = fields.into_iter().zip(columns).map(|(field, c)| numeric::trim_all(c, &field.ty));
+    with_canonical_floats(&trimmed.collect::<Vec<_>>())
+}
+pub(crate) fn with_canonical_floats(columns: &[ArrayRef]) -> Vec<ArrayRef> {
     let odd = |x: &f64| x.to_bits() != canonical_float(*x).to_bits();
     let one = |c: &ArrayRef| -> ArrayRef {
         if let Some(s) = c.as_struct_opt() {
-            let members = key_columns(s.columns());
+            let members = with_canonical_floats(s.columns());
             return Arc::new(arrow_array::StructArray::new(
                 s.fields().clone(),
                 members,
@@ -188,7 +199,6 @@ impl TypedColumn<'_> {
     fn integers(&self) -> Option<&[i64]> {
         match self {
             TypedColumn::Int(a) if a.null_count() == 0 => Some(a.values()),
-            TypedColumn::Time(a) if a.null_count() == 0 => Some(a.values()),
             _ => None,
         }
     }
@@ -197,11 +207,10 @@ impl TypedColumn<'_> {
         let valid = match self {
             TypedColumn::Bool(a) => a.is_valid(row),
             TypedColumn::Int(a) => a.is_valid(row),
-            TypedColumn::Time(a) => a.is_valid(row),
             TypedColumn::Float(a) => a.is_valid(row),
             TypedColumn::Decimal(a) => a.is_valid(row),
             TypedColumn::Text(a) => a.is_valid(row),
-            TypedColumn::Bytes(a) => a.is_valid(row),
+            TypedColumn::Bytes(a) | TypedColumn::Numeric(a) => a.is_valid(row),
             TypedColumn::Nested(a, ..) => a.is_valid(row),
         };
         if !valid {
@@ -224,9 +233,6 @@ impl TypedColumn<'_> {
             TypedColumn::Int(a) => {
                 out.extend_from_slice(&(a.value(row) as u64 ^ SIGN).to_be_bytes());
             }
-            TypedColumn::Time(a) => {
-                out.extend_from_slice(&(a.value(row) as u64 ^ SIGN).to_be_bytes());
-            }
             TypedColumn::Float(a) if layout == Layout::Ordered => {
                 out.extend_from_slice(&float_ordered(canonical_float(a.value(row))).to_be_bytes());
             }
@@ -243,6 +249,11 @@ impl TypedColumn<'_> {
             }
             TypedColumn::Text(a) => text(out, a.value(row).as_bytes()),
             TypedColumn::Bytes(a) => text(out, a.value(row)),
+            TypedColumn::Numeric(a) if layout == Layout::Ordered => {
+                let value = numeric::decode(a.value(row)).expect("it is a column of numerics");
+                out.extend(numeric::encode(numeric::trim(value)));
+            }
+            TypedColumn::Numeric(a) => out.extend_from_slice(a.value(row)),
             TypedColumn::Nested(_, None, members) => {
                 members.iter().for_each(|m| m.put(row, layout, out));
             }
@@ -380,12 +391,12 @@ fn take_ordered(from: &mut &[u8], scratch: &mut Vec<u8>) -> Result<()> {
 
 enum ColumnBuilder {
     Bool(BooleanBuilder),
-    Int(Int64Builder),
-    Time(Int64Builder),
+    Int(Int64Builder, Type),
     Float(Float64Builder),
     Decimal(Decimal128Builder),
     Text(Column),
     Bytes(BinaryBuilder),
+    Numeric(BinaryBuilder),
     Nested(Box<NestedBuilder>),
 }
 
@@ -393,14 +404,16 @@ impl ColumnBuilder {
     fn new(t: &Type, len: usize) -> ColumnBuilder {
         match t {
             Type::Bool => ColumnBuilder::Bool(BooleanBuilder::with_capacity(len)),
-            Type::Int => ColumnBuilder::Int(Int64Builder::with_capacity(len)),
-            Type::Timestamp => ColumnBuilder::Time(Int64Builder::with_capacity(len)),
+            Type::Int | Type::Timestamp | Type::Micros { .. } => {
+                ColumnBuilder::Int(Int64Builder::with_capacity(len), t.clone())
+            }
             Type::Float => ColumnBuilder::Float(Float64Builder::with_capacity(len)),
             Type::Decimal { .. } => ColumnBuilder::Decimal(
                 Decimal128Builder::with_capacity(len).with_data_type(t.arrow()),
             ),
             Type::String | Type::Json => ColumnBuilder::Text(Column::new(t, len)),
             Type::Bytes => ColumnBuilder::Bytes(BinaryBuilder::with_capacity(len, len * 8)),
+            Type::Numeric => ColumnBuilder::Numeric(BinaryBuilder::with_capacity(len, 0)),
             Type::List(of) => NestedBuilder::start(t, [&**of]),
             Type::Map(key, value) => NestedBuilder::start(t, [&**key, &**value]),
             Type::Struct(members) => NestedBuilder::start(t, members.iter().map(|m| &m.ty)),
@@ -409,11 +422,11 @@ impl ColumnBuilder {
     fn null(&mut self) {
         match self {
             ColumnBuilder::Bool(b) => b.append_null(),
-            ColumnBuilder::Int(b) | ColumnBuilder::Time(b) => b.append_null(),
+            ColumnBuilder::Int(b, _) => b.append_null(),
             ColumnBuilder::Float(b) => b.append_null(),
             ColumnBuilder::Decimal(b) => b.append_null(),
             ColumnBuilder::Text(b) => b.null(),
-            ColumnBuilder::Bytes(b) => b.append_null(),
+            ColumnBuilder::Bytes(b) | ColumnBuilder::Numeric(b) => b.append_null(),
             ColumnBuilder::Nested(b) => b.null(),
         }
     }
@@ -428,7 +441,7 @@ impl ColumnBuilder {
         }
         match self {
             ColumnBuilder::Bool(b) => b.append_value(take(from, 1)?[0] != 0),
-            ColumnBuilder::Int(b) | ColumnBuilder::Time(b) => {
+            ColumnBuilder::Int(b, _) => {
                 b.append_value((take_u64(from)? ^ SIGN) as i64);
             }
             ColumnBuilder::Float(b) => b.append_value(float_from(take_u64(from)?)),
@@ -446,6 +459,11 @@ impl ColumnBuilder {
                 b.bytes(text).map_err(Error::invalid_arg)?;
             }
             ColumnBuilder::Bytes(b) => b.append_value(text(from, layout, scratch)?),
+            ColumnBuilder::Numeric(b) => {
+                let bytes = take(from, numeric::KEY_BYTES + 1)?;
+                numeric::decode(bytes).ok_or_else(corrupt_row)?;
+                b.append_value(bytes);
+            }
             ColumnBuilder::Nested(b) => b.read(from, layout, scratch)?,
         }
         Ok(())
@@ -453,14 +471,11 @@ impl ColumnBuilder {
     fn finish(self) -> ArrayRef {
         match self {
             ColumnBuilder::Bool(mut b) => Arc::new(b.finish()),
-            ColumnBuilder::Int(mut b) => Arc::new(b.finish()),
-            ColumnBuilder::Time(mut b) => {
-                Arc::new(b.finish().reinterpret_cast::<TimestampMillisecondType>())
-            }
+            ColumnBuilder::Int(mut b, ty) => integers::typed(b.finish(), &ty),
             ColumnBuilder::Float(mut b) => Arc::new(b.finish()),
             ColumnBuilder::Decimal(mut b) => Arc::new(b.finish()),
             ColumnBuilder::Text(b) => b.finish(),
-            ColumnBuilder::Bytes(mut b) => Arc::new(b.finish()),
+            ColumnBuilder::Bytes(mut b) | ColumnBuilder::Numeric(mut b) => Arc::new(b.finish()),
             ColumnBuilder::Nested(mut b) => b.finish(),
         }
     }
@@ -546,7 +561,7 @@ pub fn decode<'a>(
             Some(mut from) => {
                 for b in &mut builds {
                     // Most columns are integers, for which the call would cost more than the work.
-                    if let ColumnBuilder::Int(b) | ColumnBuilder::Time(b) = b
+                    if let ColumnBuilder::Int(b, _) = b
                         && let Some(([1, value @ ..], rest)) = from.split_first_chunk::<9>()
                     {
                         b.append_value((u64::from_be_bytes(*value) ^ SIGN) as i64);

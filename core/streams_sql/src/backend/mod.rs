@@ -53,6 +53,8 @@ pub(super) struct Context {
     pub combined: bool,
     /// The result is a materialized view, which applies its own LIMIT.
     pub is_view: bool,
+    /// A selected sum of `bigint` is an int, as the format or the column that receives it has.
+    pub has_int_sums: bool,
     /// Two tables with different keys get a regular join.
     pub avoids_foreign_keys: bool,
     pub emit: Option<Emit>,

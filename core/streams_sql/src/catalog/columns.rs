@@ -38,6 +38,12 @@ impl Catalog {
         Ok(())
     }
 
+    /// See [`wellhead_sql::Catalog::has_text_times`].
+    #[doc(hidden)]
+    pub fn set_text_times(&mut self, has_text_times: bool) {
+        self.has_text_times = has_text_times;
+    }
+
     /// Lets INSERT write to a topic that was added for reading.
     #[doc(hidden)]
     pub fn set_sink(&mut self, name: &str, sink: Sink) -> Result<()> {
@@ -160,16 +166,27 @@ impl wellhead_sql::Catalog for Catalog {
 }
 
 /// The catalog of continuous queries. Released plans depend on the key of a ranking in their `*`.
-pub(crate) struct WithRankingKeys<'a>(pub &'a Catalog);
+pub(crate) struct WithRankingKeys<'a> {
+    pub catalog: &'a Catalog,
+    pub has_int_sums: bool,
+}
 
 impl wellhead_sql::Catalog for WithRankingKeys<'_> {
     fn relation(&self, name: &str, options: &TableOptions) -> Result<Relation> {
-        let listed = self.0.objects[self.0.object(name)?].listed.clone();
-        Ok(Relation { listed, ..wellhead_sql::Catalog::relation(self.0, name, options)? })
+        let listed = self.catalog.objects[self.catalog.object(name)?].listed.clone();
+        Ok(Relation { listed, ..wellhead_sql::Catalog::relation(self.catalog, name, options)? })
     }
 
     fn user_function(&self, name: &str) -> Option<Signature> {
-        self.0.user_function(name)
+        self.catalog.user_function(name)
+    }
+
+    fn has_int_sums(&self) -> bool {
+        self.has_int_sums
+    }
+
+    fn has_text_times(&self) -> bool {
+        self.catalog.has_text_times
     }
 }
 

@@ -40,7 +40,16 @@ impl Catalog {
         }
         self.check_has_no_rules(into)?;
         self.refuse_earlier_readers(&sink.topic, query)?;
-        let cx = backend::Context { target: Some(Kind::Stream), ..backend::Context::default() };
+        let has_int_sums = o
+            .schema
+            .fields()
+            .iter()
+            .all(|field| !matches!(field.ty, Type::Decimal { .. } | Type::Numeric));
+        let cx = backend::Context {
+            target: Some(Kind::Stream),
+            has_int_sums,
+            ..backend::Context::default()
+        };
         let PlannedQuery { rows: mut r, types, .. } = self.plan_query(plan, query, cx)?;
         if r.table {
             r.node = plan.push(NodeOp::ToStream, vec![r.node]);
@@ -175,7 +184,10 @@ fn assign(
             continue;
         }
 
-        let converts = from.ty.numeric() && f.ty.numeric() && f.ty != Type::Int;
+        let is_number = |ty: &Type| SqlType::from(ty).is_numeric();
+        let converts = is_number(&from.ty)
+            && is_number(&f.ty)
+            && (f.ty != Type::Int || from.ty != Type::Float);
         if from.ty != f.ty && !converts {
             return Err(Error::sql(
                 SqlState::DatatypeMismatch,

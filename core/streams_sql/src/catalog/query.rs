@@ -13,9 +13,9 @@ use crate::types::{Field, Type};
 use crate::{Kind, Options};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
-use wellhead_sql::plan::BoundQuery;
+use wellhead_sql::plan::{Body, BoundQuery, ColumnId};
 use wellhead_sql::syntax::{Query, option};
-use wellhead_sql::typing::{Typed, postgres};
+use wellhead_sql::typing::{SUM_TYPE, Typed, postgres};
 use wellhead_sql::{Mode, SqlType, with_large_stack};
 
 /// The rows of a query, and what SQL knows of their fields beyond the physical types.
@@ -49,7 +49,9 @@ impl Catalog {
             reject_limit(q)?;
         }
 
-        let cx = Context { grace_ms, target: Some(kind), is_view, ..Context::default() };
+        let has_int_sums = !matches!(format, Format::Json | Format::Csv { .. });
+        let cx =
+            Context { grace_ms, target: Some(kind), is_view, has_int_sums, ..Context::default() };
         let PlannedQuery { rows: mut r, types, instants } = self.plan_query(plan, q, cx)?;
         let kind = if is_view && !r.table { Kind::Stream } else { kind };
         match (kind, r.table) {
@@ -97,7 +99,7 @@ impl Catalog {
         cx: Context,
     ) -> Result<PlannedQuery> {
         assert!(q.annotations.postgres.is_some(), "a classic statement is never planned");
-        let mut bound = self.bind(q)?;
+        let mut bound = self.bind(q, cx.has_int_sums || self.is_application)?;
         // The reader of any other query applies its LIMIT.
         if q.written_row_limit().is_some() && !cx.is_view {
             bound.query.limit = None;
@@ -117,17 +119,24 @@ impl Catalog {
             count_unstorable(plan, &mut rows)?;
         }
         self.warnings.extend(with_large_stack(|| Ok(pitfalls::of_query(&bound, plan, &rows, cx)))?);
-        let (mut types, instants) =
+        let (types, instants) =
             (columns::result_types(&bound, &rows), columns::result_instants(&bound, &rows));
         if self.is_application && !cx.describes {
-            use_milliseconds(plan, &mut rows, &mut types)?;
+            use_builder_types(plan, &mut rows)?;
         }
         Ok(PlannedQuery { rows, types, instants })
     }
 
-    fn bind(&self, q: &Query) -> Result<BoundQuery> {
+    fn bind(&self, q: &Query, has_int_sums: bool) -> Result<BoundQuery> {
         let bind = || {
-            let mut bound = wellhead_sql::bind(q, &WithRankingKeys(self), Mode::Continuous)?;
+            let mut bound = wellhead_sql::bind(
+                q,
+                &WithRankingKeys { catalog: self, has_int_sums },
+                Mode::Continuous,
+            )?;
+            if has_int_sums {
+                select_int_sums(&mut bound);
+            }
             wellhead_sql::rules::inherit_order(&mut bound, false);
             Ok(bound)
         };
@@ -201,22 +210,33 @@ impl Catalog {
     }
 }
 
+/// Makes an int of each item that is nothing but a sum of `bigint`.
+fn select_int_sums(bound: &mut BoundQuery) {
+    let Body::Select(select) = &mut bound.query.body else { return };
+    for item in &mut select.items {
+        if let Expr::Cast { expr: sum, .. } = &item.expr
+            && bound.columns[item.id].ty == SUM_TYPE
+            && ColumnId::of(sum).is_some_and(|id| bound.columns[id].ty == SqlType::Int)
+        {
+            item.expr = Expr::clone(sum);
+            bound.columns[item.id].ty = SqlType::Int;
+        }
+    }
+}
+
 /// Removes the position from an error in a query that the user has not written.
 fn locate(query: &Query, e: Error) -> Error {
     if query.annotations.is_generated { e.without_position() } else { e }
 }
 
-/// The builders of an application would get a timestamp with microseconds as text. A key stays so,
-/// since cutting it could merge rows.
-fn use_milliseconds(plan: &mut Plan, rows: &mut Relation, types: &mut LogicalTypes) -> Result<()> {
-    let has_microseconds = |name: &String, ty: &mut SqlType| {
-        matches!(ty, SqlType::PgTimestamp | SqlType::PgTimestampTz) && !rows.is_key(name)
+/// The builders of an application have timestamps in milliseconds, and decimals with one scale. A
+/// key keeps its type, since rounding it could merge rows.
+fn use_builder_types(plan: &mut Plan, rows: &mut Relation) -> Result<()> {
+    let is_finer = |field: &&Field| matches!(field.ty, Type::Micros { .. } | Type::Numeric);
+    let convert = |Field { name, ty }: &Field| {
+        (name.clone(), postgres::to_engine(Typed::new(col(name), ty.into())).expr)
     };
-    let cut = |(name, ty)| {
-        let value = postgres::to_engine(Typed::new(col(&name), ty));
-        (name, value.expr)
-    };
-    let columns: Vec<(String, Expr)> = types.extract_if(.., has_microseconds).map(cut).collect();
+    let columns: Vec<_> = rows.schema.value_fields().iter().filter(is_finer).map(convert).collect();
     if columns.is_empty() {
         Ok(())
     } else {

@@ -6,11 +6,12 @@ use crate::plan::Plan;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use wellhead_base::{Error, Result};
+use wellhead_sql::SqlType;
 use wellhead_sql::parse::parse_stored;
 use wellhead_sql::syntax::Statement;
 
 /// The stored fields of an object beside its [`Entry`].
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct EntryDetails {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) definition: Option<String>,
@@ -63,25 +64,43 @@ impl Catalog {
         .map_err(|e| Error::invalid_arg(format!("{name} cannot be stored: {e}")))
     }
 
-    /// Release 0.3.0 exported a declaration without its logical types, and 0.4.0 without its time
-    /// zones. Returns that JSON text with those of its `statement`, or None if it lacks none.
+    /// Release 0.3.0 exported a declaration without its logical types, 0.4.0 without its time
+    /// zones, and 0.5.0 without the widths of its integers. Returns that JSON text with those of
+    /// its `statement`, or None if it lacks none.
     #[doc(hidden)]
     pub fn restore_types(exported: &str, statement: &str) -> Option<String> {
         let parsed = wellhead_sql::with_large_stack(|| parse_stored(statement)).ok()?;
         let Statement::Create { columns, .. } = parsed.statement.body() else { return None };
 
         let mut saved: SavedObject = serde_json::from_value(exported.parse().ok()?).ok()?;
-        let (types, instants) =
-            (logical_types::of_columns(columns), logical_types::instants(columns));
-        let lacks_types = !types.is_empty() && saved.details.types.is_empty();
-        if !lacks_types && saved.details.instants == instants {
-            return None;
+        let earlier = saved.details.clone();
+        for (name, ty) in logical_types::of_columns(columns) {
+            saved.details.types.entry(name).or_insert(ty);
         }
-        saved.details.instants = instants;
-        if lacks_types {
-            saved.details.types = types;
+        if !wellhead_sql::is_postgres(statement) {
+            saved.details.instants = logical_types::instants(columns);
         }
-        Some(serde_json::to_value(saved).ok()?.to_string())
+        (saved.details != earlier).then(|| Some(serde_json::to_value(saved).ok()?.to_string()))?
+    }
+
+    /// Release 0.5.0 exported a timestamp with microseconds as a string with a logical type.
+    /// Returns that JSON text with today's types, or None if it has those.
+    #[doc(hidden)]
+    pub fn retype_text_times(exported: &str) -> Option<String> {
+        let mut saved: SavedObject = serde_json::from_value(exported.parse().ok()?).ok()?;
+        let source = saved.entry.source.as_mut()?;
+        let types = &mut saved.details.types;
+
+        let mut has_changed = false;
+        for field in source.key.iter_mut().chain(&mut source.fields) {
+            let Some(typed) = types.get(&field.name).map(SqlType::physical) else { continue };
+            if typed != field.ty && typed.with_text_times() == field.ty {
+                field.ty = typed;
+                has_changed = true;
+            }
+        }
+        types.retain(|_, ty| !ty.is_physical());
+        has_changed.then(|| Some(serde_json::to_value(saved).ok()?.to_string()))?
     }
 
     /// Adds an exported object. It does no I/O.

@@ -217,7 +217,7 @@ fn hash_column(v: &Value, ty: &Type, hashes: &mut [u64]) {
     };
 
     match ty {
-        Type::Int | Type::Timestamp => {
+        Type::Int | Type::Timestamp | Type::Micros { .. } => {
             let n = NumberArg::ints(v).values;
             run(hashes, &|i, seed| xxh64(&n[i].to_le_bytes(), seed));
         }
@@ -236,6 +236,10 @@ fn hash_column(v: &Value, ty: &Type, hashes: &mut [u64]) {
                 decimal::write_bytes(n[i], *scale, &mut text);
                 xxh64(&text, seed)
             });
+        }
+        Type::Numeric => {
+            let values = a.as_binary::<i32>();
+            run(hashes, &|i, seed| xxh64(&values.value(i)[..crate::numeric::KEY_BYTES], seed));
         }
         Type::Bool => {
             let b = a.as_boolean();

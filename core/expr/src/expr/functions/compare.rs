@@ -5,6 +5,7 @@ use super::{Args, BoundCall, Function, VARIADIC, row};
 use crate::chunk::kernel as arrow_error;
 use crate::expr::eval::{Kernel, NumberArg, StringArg, Value, apply, nulls, strict};
 use crate::expr::json_order;
+use crate::numeric;
 use crate::types::Type;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Float64Type;
@@ -66,7 +67,7 @@ pub(super) fn comparator(a: &ArrayRef, b: &ArrayRef, ty: &Type) -> Result<DynCom
             let canonical = |x: f64| if x.is_nan() { f64::NAN } else { x + 0.0 };
             Arc::new(array.as_primitive::<Float64Type>().unary::<_, Float64Type>(canonical))
         }
-        _ => array.clone(),
+        _ => numeric::trim_all(array, ty),
     };
     make_comparator(&keys(a), &keys(b), SortOptions::default()).map_err(arrow_error)
 }
@@ -204,7 +205,8 @@ fn is_in(args: &mut Args<'_>) -> Result<BoundCall> {
     let constants: Option<Vec<ArrayRef>> =
         args.list[1..].iter().map(|a| a.constant().cloned()).collect();
     if let Some(list) = constants.filter(|l| {
-        l.len() > LINEAR_SEARCH_MAX && matches!(ty, Type::Int | Type::Timestamp | Type::String)
+        l.len() > LINEAR_SEARCH_MAX
+            && matches!(ty, Type::Int | Type::Timestamp | Type::Micros { .. } | Type::String)
     }) {
         let has_null = list.iter().any(|a| a.is_null(0));
         let list: Vec<Value> =

@@ -30,6 +30,7 @@ mod time_pattern;
 mod urls;
 
 use super::typed::{Args, BoundCall};
+use super::{Expr, Scalar};
 use crate::types::nearest;
 use wellhead_base::{Error, Result, SqlState};
 
@@ -49,6 +50,21 @@ pub struct Function {
 /// Returns its argument, whose failures are not counted.
 #[doc(hidden)]
 pub const TRY: &str = "_try";
+
+/// `_check_integer('+', a, b)` is `a + b`, and fails if that overflows the type. It is one call, so
+/// that it nests as deep as its operator. The names and the lineage of state ignore the check.
+#[doc(hidden)]
+pub const CHECK_INTEGER: &str = "_check_integer";
+#[doc(hidden)]
+pub const CHECK_SMALLINT: &str = "_check_smallint";
+
+/// The operator and the operands of such a call.
+#[doc(hidden)]
+pub fn checked_call(e: &Expr) -> Option<(&str, &[Expr])> {
+    let Expr::Call { name, args } = e else { return None };
+    let [Expr::Lit(Scalar::String(operator)), operands @ ..] = &args[..] else { return None };
+    [CHECK_INTEGER, CHECK_SMALLINT].contains(&name.as_str()).then_some((operator, operands))
+}
 
 pub(crate) const VARIADIC: usize = usize::MAX;
 

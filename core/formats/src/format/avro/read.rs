@@ -7,9 +7,8 @@ mod typed;
 use super::resolve::resolve;
 use super::schema::{Id, Node, Schema};
 use super::{AvroHeader, AvroOptions, DEPTH_MAX, single_object};
-use crate::format::Column;
 use crate::format::rows::RowBuilder;
-use crate::format::{Decoded, Decoder, frame, json, write_base64};
+use crate::format::{Column, Decoded, Decoder, frame, json, text, write_base64};
 use wellhead_base::{Error, Result};
 use wellhead_expr::types::{Field, Type};
 use wellhead_expr::{calendar, decimal};
@@ -488,6 +487,7 @@ impl<'a> Cursor<'a> {
         let schema = self.schema;
         let node = schema.node(id);
         let json_column = *column.ty() == Type::Json;
+        let has_micros = matches!(column.ty(), Type::Micros { .. });
 
         if let Node::Union(_) = node
             && (!json_column || schema.optional(id))
@@ -514,6 +514,11 @@ impl<'a> Cursor<'a> {
                 column.bytes_with(|to| self.json(id, to, depth))?;
                 debug_assert!(self.at >= before);
             }
+
+            Node::Time(per_ms) if has_micros => column.time(self.long()?, *per_ms)?,
+            Node::Date if has_micros => column.time(self.millis(node)?, 1)?,
+            Node::Int | Node::Long if has_micros => column.time(self.long()?, 1)?,
+            Node::String if has_micros => text::read(self.text()?, column)?,
 
             Node::Bool => column.bool(self.bool()?),
             Node::Int | Node::Long => {

@@ -195,6 +195,11 @@ impl Schema {
             (_, Type::Json) => true,
             (Node::Null, _) => true,
             (Node::Int | Node::Long, Type::Float | Type::Timestamp) => true,
+            // Release 0.5.0 wrote them as strings.
+            (
+                Node::Int | Node::Long | Node::Date | Node::Time(_) | Node::String,
+                Type::Micros { .. },
+            ) => true,
             (Node::Date | Node::Time(_), Type::Int | Type::String) => true,
             (Node::Bytes | Node::Fixed(_) | Node::Rest, Type::String) => true,
             // Released programs read decimals as raw bytes.

@@ -8,7 +8,7 @@ use super::binary::{long, prefixed};
 use super::schema::{Id, Node, Schema};
 use super::{AvroHeader, AvroOptions, single_object};
 use crate::format::logical::LogicalType;
-use crate::format::{BASE64, Encoder, check_columns, frame, integers};
+use crate::format::{BASE64, Encoder, check_columns, frame, integers, text};
 use arrow_array::types::{Decimal128Type, Float64Type};
 use arrow_array::{Array, ArrayRef, cast::AsArray};
 use base64::Engine;
@@ -156,6 +156,16 @@ impl AvroEncoder {
                 }
                 integer(node, x as i64, out)?;
             }
+            (Node::String, Type::Micros { .. }) => {
+                let mut iso = Vec::new();
+                text::write(ty, column, row, &mut iso);
+                long(iso.len() as i64, out);
+                out.extend(iso);
+            }
+            (_, Type::Micros { .. }) => {
+                let unit = time_node(schema, inner);
+                write_micros(unit.as_ref().unwrap_or(node), integers(column)[row], out)?;
+            }
             (Node::Int | Node::Long | Node::Date | Node::Time(_), _) => {
                 let unit = time_node(schema, inner).filter(|_| *ty == Type::Timestamp);
                 integer(unit.as_ref().unwrap_or(node), integers(column)[row], out)?;
@@ -246,7 +256,7 @@ impl AvroEncoder {
         for i in entries {
             if let Some((key, keys)) = keys {
                 name.clear();
-                crate::format::text::write(key, keys, i, &mut name);
+                text::write(key, keys, i, &mut name);
                 prefixed(&name, out);
             }
             self.value(*of, ty, values, i, out).map_err(|e| format!("an element: {e}"))?;
@@ -407,6 +417,16 @@ fn bytes(node: &Node, x: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
         }
         _ => unreachable!("bytes for {node:?}; the encoder was not made"),
     }
+    Ok(())
+}
+
+/// A node in milliseconds or days gets the time that precedes the value.
+fn write_micros(node: &Node, micros: i64, out: &mut Vec<u8>) -> Result<(), String> {
+    let Node::Time(per_ms @ 1000..) = node else {
+        return integer(node, micros.div_euclid(1000), out);
+    };
+    let units = micros.checked_mul(per_ms / 1000);
+    long(units.ok_or("the time is out of range for the schema's timestamp type")?, out);
     Ok(())
 }
 

@@ -1,18 +1,19 @@
 //! Encodes each row as a JSON object with the fields in column order.
 //!
 //! Nulls are written explicitly, so all records have the same shape. Timestamps are milliseconds,
-//! bytes are padded base64, and decimals are numbers with all their digits. Floats use the shortest
-//! text that round-trips; NaN and infinities become `null`. A json column is copied onto one line.
-//! Dotted names do not create nested objects.
+//! or ISO 8601 if they have microseconds. Bytes are padded base64, and decimals are numbers with
+//! all their digits. Floats use the shortest text that round-trips; NaN and infinities become
+//! `null`. A json column is copied onto one line. Dotted names do not create nested objects.
 
 use super::{Field, Type};
 use crate::format::{Encoder, check_columns, integers, write_base64};
 use arrow_array::types::{Decimal128Type, Float64Type};
 use arrow_array::{Array, ArrayRef, cast::AsArray};
 use wellhead_base::Result;
-use wellhead_expr::decimal;
 use wellhead_expr::decode::append_range;
+use wellhead_expr::postgres::timestamp;
 use wellhead_expr::types::nested;
+use wellhead_expr::{decimal, numeric};
 
 pub(crate) struct JsonEncoder {
     fields: Vec<Field>,
@@ -93,10 +94,14 @@ pub fn write_value(ty: &Type, column: &ArrayRef, row: usize, out: &mut Vec<u8>) 
             out.extend_from_slice(if column.as_boolean().value(row) { b"true" } else { b"false" });
         }
         Type::Int | Type::Timestamp => json(&integers(column)[row], out),
+        Type::Micros { is_instant } => {
+            timestamp::write_stored(integers(column)[row], *is_instant, true, out);
+        }
         Type::Float => json(&column.as_primitive::<Float64Type>().value(row), out),
         Type::Decimal { scale, .. } => {
             decimal::write_bytes(column.as_primitive::<Decimal128Type>().value(row), *scale, out);
         }
+        Type::Numeric => numeric::write(column, row, out),
         Type::String => json(column.as_string::<i32>().value(row), out),
         Type::Json => one_line(column.as_string::<i32>().value(row).as_bytes(), out),
         Type::Bytes => {

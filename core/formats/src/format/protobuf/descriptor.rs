@@ -249,7 +249,12 @@ impl DescriptorSet {
         }
         match f.kind {
             Kind::Int { .. } | Kind::Zigzag { .. } | Kind::Fixed { .. } => {
-                matches!(of, Type::Int | Type::Float | Type::Timestamp)
+                matches!(of, Type::Int | Type::Float | Type::Timestamp | Type::Micros { .. })
+            }
+            _ if matches!(of, Type::Micros { .. })
+                && (f.kind == Kind::String || self.is_timestamp(f.kind)) =>
+            {
+                true
             }
             Kind::String => {
                 matches!(of, Type::String | Type::Bytes | Type::Json | Type::Decimal { .. })

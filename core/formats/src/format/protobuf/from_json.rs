@@ -124,7 +124,7 @@ impl DescriptorSet {
             (Kind::Message(_) | Kind::Group(_), _) if self.is_timestamp(f.kind) => {
                 let ms = v.as_i64().or_else(|| calendar::parse(v.as_str()?)).ok_or_else(wrong)?;
                 Self::delimited(f, out, |out| {
-                    timestamp(ms, out);
+                    timestamp(ms, 1, out);
                     Ok(())
                 })?;
             }

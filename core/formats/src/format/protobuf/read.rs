@@ -6,9 +6,8 @@ mod nested;
 use super::DEPTH_MAX;
 use super::descriptor::{DescriptorSet, FieldDef, Kind, Message};
 use super::wire::{Fields, Value, unzigzag};
-use crate::format::Column;
 use crate::format::rows::RowBuilder;
-use crate::format::{Decoded, Decoder, json, not_utf8, write_base64};
+use crate::format::{Column, Decoded, Decoder, json, not_utf8, text, units_per_ms, write_base64};
 use std::collections::BTreeMap;
 use wellhead_base::{Error, Result};
 use wellhead_expr::types::{Field, Type};
@@ -210,6 +209,9 @@ impl ProtobufDecoder {
             (Kind::String, Value::Bytes(b)) if matches!(column.ty(), Type::Decimal { .. }) => {
                 column.decimal_text(b)?;
             }
+            (Kind::String, Value::Bytes(b)) if matches!(column.ty(), Type::Micros { .. }) => {
+                text::read(std::str::from_utf8(b).map_err(|e| not_utf8(&e))?, column)?;
+            }
             (Kind::String | Kind::Bytes, Value::Bytes(b)) => {
                 if *column.ty() != Type::Bytes {
                     std::str::from_utf8(b).map_err(|e| not_utf8(&e))?;
@@ -228,7 +230,8 @@ impl ProtobufDecoder {
             (Kind::Message(_) | Kind::Group(_), Value::Bytes(b) | Value::Group(b))
                 if self.set.is_timestamp(kind) =>
             {
-                column.int(timestamp(b)?);
+                let per_ms = units_per_ms(column.ty());
+                column.int(timestamp(b, per_ms)?);
             }
             (Kind::Message(_), Value::Bytes(b)) if *column.ty() != Type::Json => {
                 let inner = self.set.wrapped(kind).ok_or("found a message, expected a scalar")?;
@@ -246,7 +249,11 @@ impl ProtobufDecoder {
 
             _ => {
                 let x = integer(kind, value)?;
-                if *column.ty() == Type::Float { column.float(x as f64) } else { column.int(x) }
+                match column.ty() {
+                    Type::Float => column.float(x as f64),
+                    Type::Micros { .. } => column.time(x, 1)?,
+                    _ => column.int(x),
+                }
             }
         }
         Ok(())
@@ -418,7 +425,7 @@ impl ProtobufDecoder {
             (Kind::Message(_) | Kind::Group(_), Value::Bytes(b) | Value::Group(b))
                 if self.set.is_timestamp(kind) =>
             {
-                put(&timestamp(b)?, to);
+                put(&timestamp(b, 1)?, to);
             }
             (Kind::Message(m) | Kind::Group(m), Value::Bytes(b) | Value::Group(b)) => {
                 self.json(m, b, to, depth + 1)?;
@@ -488,7 +495,8 @@ fn integer(kind: Kind, value: Value) -> Result<i64, String> {
     i64::try_from(x).map_err(|_| format!("{x} does not fit a signed integer of 64 bits"))
 }
 
-fn timestamp(bytes: &[u8]) -> Result<i64, String> {
+/// A google.protobuf.Timestamp, in units of which `per_ms` make a millisecond.
+fn timestamp(bytes: &[u8], per_ms: i64) -> Result<i64, String> {
     let (mut seconds, mut nanos) = (0i64, 0i64);
     let mut fields = Fields::new(bytes);
     while let Some(f) = fields.next()? {
@@ -498,8 +506,9 @@ fn timestamp(bytes: &[u8]) -> Result<i64, String> {
             _ => {}
         }
     }
-    let ms = seconds.checked_mul(1000).and_then(|ms| ms.checked_add(nanos.div_euclid(1_000_000)));
-    ms.ok_or_else(|| format!("{seconds} seconds is out of range for a timestamp"))
+    let fraction = nanos.div_euclid(1_000_000 / per_ms);
+    let units = seconds.checked_mul(1000 * per_ms).and_then(|whole| whole.checked_add(fraction));
+    units.ok_or_else(|| format!("{seconds} seconds is out of range for a timestamp"))
 }
 
 fn plan(

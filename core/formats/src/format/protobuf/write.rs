@@ -2,7 +2,7 @@
 
 use super::descriptor::{DescriptorSet, FieldDef, Kind};
 use super::wire::{put_tag, put_varint, zigzag};
-use crate::format::{Encoder, check_columns, integers};
+use crate::format::{Encoder, check_columns, integers, units_per_ms};
 use arrow_array::{Array, ArrayRef, cast::AsArray, types::Float64Type};
 use wellhead_base::{Error, Result};
 use wellhead_expr::types::{Field, Type, nested};
@@ -212,7 +212,7 @@ impl ProtobufEncoder {
                 }
             }
 
-            Kind::String if matches!(ty, Type::Decimal { .. }) => {
+            Kind::String if matches!(ty, Type::Decimal { .. } | Type::Micros { .. }) => {
                 let mut digits = Vec::new();
                 crate::format::text::write(ty, column, row, &mut digits);
                 put_varint(digits.len() as u64, out);
@@ -257,7 +257,7 @@ impl ProtobufEncoder {
             }
             Kind::Message(_) | Kind::Group(_) => {
                 let start = out.len();
-                timestamp(integers(column)[row], out);
+                timestamp(integers(column)[row], units_per_ms(ty), out);
                 insert_length(start, out);
             }
 
@@ -269,7 +269,7 @@ impl ProtobufEncoder {
                     }
                     x as i64
                 } else {
-                    integers(column)[row]
+                    integers(column)[row].div_euclid(units_per_ms(ty))
                 };
                 integer(kind, x, out).ok_or_else(|| format!("{x} does not fit the field"))?;
             }
@@ -278,9 +278,11 @@ impl ProtobufEncoder {
     }
 }
 
-/// The fields of a google.protobuf.Timestamp.
-pub(super) fn timestamp(ms: i64, out: &mut Vec<u8>) {
-    for (number, x) in [(1, ms.div_euclid(1000)), (2, ms.rem_euclid(1000) * 1_000_000)] {
+/// The fields of a google.protobuf.Timestamp, from units of which `per_ms` make a millisecond.
+pub(super) fn timestamp(units: i64, per_ms: i64, out: &mut Vec<u8>) {
+    let per_second = 1000 * per_ms;
+    let nanos = units.rem_euclid(per_second) * (1_000_000 / per_ms);
+    for (number, x) in [(1, units.div_euclid(per_second)), (2, nanos)] {
         if x != 0 {
             put_tag(number, 0, out);
             put_varint(x as u64, out);

@@ -87,8 +87,13 @@ fn avro(name: &str, ty: &Type) -> Result<Value> {
             })
         }
         Type::String | Type::Json => json!("string"),
+        Type::Numeric => return Err(crate::format::needs_scale(name)),
         Type::Bytes => json!("bytes"),
         Type::Timestamp => json!({ "type": "long", "logicalType": "timestamp-millis" }),
+        Type::Micros { is_instant } => {
+            let name = if *is_instant { "timestamp-micros" } else { "local-timestamp-micros" };
+            json!({ "type": "long", "logicalType": name })
+        }
         Type::List(of) => json!({ "type": "array", "items": ["null", avro(name, of)?] }),
         Type::Map(_, of) => json!({ "type": "map", "values": ["null", avro(name, of)?] }),
         Type::Struct(members) => {
@@ -103,8 +108,8 @@ fn json(ty: &Type) -> Value {
     match ty {
         Type::Bool => json!({ "type": "boolean" }),
         Type::Int => json!({ "type": "integer" }),
-        Type::Float | Type::Decimal { .. } => json!({ "type": "number" }),
-        Type::String | Type::Bytes => json!({ "type": "string" }),
+        Type::Float | Type::Decimal { .. } | Type::Numeric => json!({ "type": "number" }),
+        Type::String | Type::Bytes | Type::Micros { .. } => json!({ "type": "string" }),
         Type::Timestamp => json!({ "type": "integer", "title": TIMESTAMP }),
         Type::Json => json!({}),
         Type::List(of) => json!({ "type": "array", "items": with_null(json(of)) }),

@@ -44,6 +44,7 @@ impl Compiler<'_> {
             }));
         }
 
+        self.catalog.set_text_times(self.keeps_text_times(&object));
         let mut plan = self.plan_members(&mut object, statements)?;
         letters.map_or(Ok(()), |topic| dead_letters::attach_topic(&mut plan, &topic))?;
         object.job = Some(Job {

@@ -1,25 +1,21 @@
 //! Casts, assignments to columns, and the text of values.
 
 use super::super::{self as engine, Typed, literal};
+use super::integers::narrowed;
 use super::time::{self, is_timestamp, micros, of_micros};
 use super::types::{Modifier, WHOLE_NUMERIC};
 use super::{Target, each, evaluate, kernel, list_of, null, type_name};
 use crate::Postgres;
-use SqlType::{Bool, Bytes, Date, Float, Int, Json, List, Null, PgInterval, PgUuid, Time};
+use SqlType::{
+    Bool, Bytes, Date, Float, Int, Integer, Json, List, Null, PgInterval, PgUuid, SmallInt, Time,
+};
 use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Decimal;
 use wellhead_expr::expr::{Expr, Scalar, call, lit};
 use wellhead_expr::logical::SqlType;
-use wellhead_expr::postgres::text::parse_array;
 use wellhead_expr::postgres::timestamp::DAY;
 
 const TEXT: SqlType = SqlType::String;
-
-/// The scale that holds all numbers of an array's text. None if it has none.
-fn largest_scale(array: &str) -> Option<u8> {
-    let elements = parse_array(array)?.into_iter().flatten();
-    elements.filter_map(|text| Decimal::parse(&text)).map(Decimal::scale).max()
-}
 
 impl Postgres {
     /// `CAST(value AS target)`.
@@ -53,11 +49,6 @@ impl Postgres {
 
     fn convert_to(&self, value: Typed, target: &Target, is_assignment: bool) -> Result<Typed> {
         let (to, modifier) = (&target.ty, target.modifier);
-        if let (List(_), Modifier::AnyScale) = (to, modifier)
-            && let Some(scale) = value.text().and_then(largest_scale)
-        {
-            return self.convert(value, &list_of(SqlType::Decimal { precision: 38, scale }));
-        }
         if let (List(of), false) = (to, modifier == Modifier::None) {
             let is_array = matches!(value.ty, List(_));
             let list = if is_array { value } else { self.convert(value, &list_of(TEXT))? };
@@ -70,7 +61,7 @@ impl Postgres {
             return match (exact, &value.ty) {
                 (Some(exact), _) => Ok(exact),
                 (None, SqlType::Decimal { .. }) => Ok(value),
-                (None, Int) => self.convert(value, &WHOLE_NUMERIC),
+                (None, from) if from.is_integer() => self.convert(value, &WHOLE_NUMERIC),
                 _ => self.convert(value, to),
             };
         }
@@ -79,10 +70,6 @@ impl Postgres {
         let unit = |digits: u32| lit(10i64.pow(6 - digits));
         Ok(match modifier {
             Modifier::None | Modifier::AnyScale => Typed::new(expr, ty),
-            Modifier::Bits(bits) => match expr {
-                Expr::Lit(Scalar::Int(n)) if n >> (bits - 1) == n >> 63 => Typed::new(expr, ty),
-                _ => kernel(if bits == 16 { "_pg_int2" } else { "_pg_int4" }, [expr], ty),
-            },
             Modifier::Length(n) if is_assignment => kernel("_pg_varchar", [expr, lit(n)], ty),
             Modifier::Length(n) => kernel("left", [expr, lit(n)], ty),
             Modifier::Precision(digits) if ty == Time => {
@@ -103,6 +90,9 @@ impl Postgres {
         match (&value.ty, to) {
             (from, _) if from == to => Ok(value),
             (Null, _) => Ok(null(to)),
+            (SmallInt, Integer) => Ok(value.with_type(Integer)),
+            (_, SmallInt | Integer) => Ok(narrowed(self.convert(value, &Int)?, to)),
+            (SmallInt | Integer, _) => self.convert(value.widened(), to),
             (_, &TEXT) => self.text(value),
             (&TEXT, _) => self.parse(value, to),
             (List(_), List(of))
@@ -189,7 +179,11 @@ impl Postgres {
 
         let Some(written) = written else { return Ok(parsed) };
         let is_time = to.physical() == wellhead_expr::Type::Timestamp;
+        // These have no literals, and are casts of their text.
+        let is_cast =
+            matches!(to, SqlType::PgTimestamp | SqlType::PgTimestampTz | SqlType::Numeric);
         let probe = match to {
+            _ if is_cast => parsed.expr.clone().cast(wellhead_expr::Type::String),
             _ if is_time => parsed.expr.clone().cast(wellhead_expr::Type::Int),
             _ => parsed.expr.clone(),
         };
@@ -201,6 +195,9 @@ impl Postgres {
             }
             Some(Some(Scalar::Int(ms))) if is_time => {
                 Ok(Typed::new(lit(Scalar::Timestamp(ms)), to.clone()))
+            }
+            Some(Some(text)) if is_cast => {
+                Ok(Typed::new(lit(text).cast(to.physical()), to.clone()))
             }
             Some(Some(value)) if *to != Json => Ok(Typed::new(lit(value), to.clone())),
             _ => Ok(parsed),
@@ -223,6 +220,7 @@ impl Postgres {
 
     /// The cast to text.
     pub(super) fn text(&self, value: Typed) -> Result<Typed> {
+        let value = value.widened();
         let text = |name, value: Typed| Ok(kernel(name, [value.expr], TEXT));
         match &value.ty {
             Null => Ok(null(&TEXT)),
@@ -230,7 +228,7 @@ impl Postgres {
             Float => text("_pg_float_text", value),
             Json => text("_pg_json_print", value),
             // Its zeros are those of the type, and not of the value.
-            &super::types::NUMERIC => {
+            &super::types::FIXED_NUMERIC => {
                 let trimmed = call("rtrim", [engine::cast(value, &TEXT)?.expr, lit("0")]);
                 Ok(kernel("rtrim", [trimmed, lit(".")], TEXT))
             }

@@ -1,11 +1,13 @@
 //! Implicit conversions: of arguments, and of values that are compared or chosen among.
 
 use super::super::{self as engine, Typed, decimals, literal, physical};
+use super::integers::Width;
 use super::time::{interval_length, is_timestamp, micros};
 use super::{constant_int, kernel, list_of, mismatch, number, type_name};
 use crate::Postgres;
 use SqlType::{
-    Date, Float, Int, Json, List, Null, PgInterval, PgTimestamp, PgTimestampTz, PgUuid, Timestamp,
+    Date, Float, Int, Json, List, Null, Numeric, PgInterval, PgTimestamp, PgTimestampTz, PgUuid,
+    Timestamp,
 };
 use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::{Expr, Scalar, call};
@@ -16,11 +18,18 @@ pub(super) fn is_untyped(value: &Typed) -> bool {
     value.ty == Null || value.text().is_some()
 }
 
+/// Whether the engine's functions and coercions would misread a value of this type.
+pub(super) fn is_opaque_to_engine(ty: &SqlType) -> bool {
+    !ty.is_physical() || matches!(ty, PgTimestamp | PgTimestampTz)
+}
+
 impl Postgres {
     /// Converts an argument to the type of its parameter.
     pub(super) fn coerce(&self, value: Typed, to: &SqlType) -> Result<Typed> {
         let widens = match (&value.ty, to) {
-            (Int, SqlType::Decimal { .. }) | (Int | SqlType::Decimal { .. }, Float) => true,
+            (Int, SqlType::Decimal { .. }) | (Int | SqlType::Decimal { .. } | Numeric, Float) => {
+                true
+            }
             (Date, PgTimestamp) | (Date | PgTimestamp | Timestamp, PgTimestampTz) => true,
             (List(of), List(_)) if **of == Null => true,
             (PgUuid, SqlType::String) => true,
@@ -45,6 +54,7 @@ impl Postgres {
         let common = match typed.first() {
             None => return Ok(values),
             Some(_) if all(SqlType::is_numeric) && has(&Float) => Float,
+            Some(_) if all(SqlType::is_numeric) && has(&Numeric) => Numeric,
             Some(_) if all(SqlType::is_numeric) => {
                 return values.into_iter().map(read_number).collect();
             }
@@ -62,7 +72,7 @@ impl Postgres {
                 };
                 list_of(self.common_type(&typed.iter().map(element).collect::<Vec<_>>())?)
             }
-            Some(first) => match typed.iter().find(|ty| !ty.is_physical()) {
+            Some(first) => match typed.iter().find(|ty| is_opaque_to_engine(ty)) {
                 Some(time) => {
                     let other = typed.iter().find(|ty| ty != &time).unwrap_or(first);
                     let (a, b) = (type_name(time), type_name(other));
@@ -77,7 +87,8 @@ impl Postgres {
 
     /// The type of a column with these values.
     pub fn common_type(&self, values: &[Typed]) -> Result<SqlType> {
-        engine::common_type(&self.align(values.to_vec())?)
+        let wide = values.iter().cloned().map(Typed::widened).collect();
+        Ok(Width::of_values(values).of_type(engine::common_type(&self.align(wide)?)?))
     }
 
     /// Types a function that returns one of its arguments, or a list of them.
@@ -87,7 +98,7 @@ impl Postgres {
             ("greatest" | "least", Some(PgInterval)) => {
                 Ok(super::of_packed(call(function, values.into_iter().map(super::packed))))
             }
-            ("nullif", Some(PgInterval | Json)) if values.len() == 2 => {
+            ("nullif", Some(PgInterval | Json | Numeric)) if values.len() == 2 => {
                 let first = values[0].clone();
                 self.case(vec![(self.compare("=", values)?, literal(Scalar::Null))], Some(first))
             }
@@ -98,8 +109,10 @@ impl Postgres {
     pub fn case(&self, when: Vec<(Typed, Typed)>, otherwise: Option<Typed>) -> Result<Typed> {
         let (conditions, mut values): (Vec<_>, Vec<_>) = when.into_iter().unzip();
         values.extend(otherwise);
-        let mut values = self.align(values)?.into_iter();
-        engine::case(conditions.into_iter().zip(&mut values).collect(), values.next())
+        let width = Width::of_values(&values);
+        let mut values = self.align(values.into_iter().map(Typed::widened).collect())?.into_iter();
+        let when = conditions.into_iter().zip(&mut values).collect();
+        Ok(width.apply(engine::case(when, values.next())?))
     }
 
     pub(super) fn compare(&self, function: &str, values: Vec<Typed>) -> Result<Typed> {
@@ -109,6 +122,7 @@ impl Postgres {
         let key = |value: Typed| match value.ty {
             PgTimestamp | PgTimestampTz => Typed::new(micros(value), Int),
             PgInterval => interval_length(value),
+            Numeric => super::numeric::key(value),
             Json if is_equality => kernel("_pg_json_key", [value.expr], SqlType::String),
             _ => value,
         };
@@ -142,7 +156,7 @@ impl Postgres {
 /// Reads a string literal that stands beside a number.
 pub(super) fn read_number(value: Typed) -> Result<Typed> {
     let Some(text) = value.text() else { return Ok(value) };
-    number(text.trim()).map_err(|_| {
+    number(text.trim()).map(Typed::widened).map_err(|_| {
         Error::sql(SqlState::InvalidTextRepresentation, format!("'{text}' is not a number"))
     })
 }

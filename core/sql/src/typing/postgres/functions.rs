@@ -2,7 +2,8 @@
 //! unless both have the same meaning.
 
 use super::super::{self as engine, Typed};
-use super::coercion::is_untyped;
+use super::coercion::{is_opaque_to_engine, is_untyped};
+use super::integers::Width;
 use super::time::{from_engine, of_micros, to_engine};
 use super::types::WHOLE_NUMERIC;
 use super::{arithmetic, arrays, each, json, list_of, strings, time_functions, type_name};
@@ -73,7 +74,17 @@ pub(super) enum Parameter {
 
 impl Postgres {
     /// Types a call of a function or an operator.
-    pub fn call(&self, name: &str, mut args: Vec<Typed>) -> Result<Typed> {
+    pub fn call(&self, name: &str, args: Vec<Typed>) -> Result<Typed> {
+        let width = Width::of_call(name, &args);
+        Ok(width.apply(self.wide_call(name, args.into_iter().map(Typed::widened).collect())?))
+    }
+
+    /// Types a call whose integers are all `bigint`.
+    fn wide_call(&self, name: &str, mut args: Vec<Typed>) -> Result<Typed> {
+        if let Some(exact) = self.numeric_call(name, &args) {
+            return exact;
+        }
+
         let spelled = with_jsonb(name);
         let mut candidates = definitions(&spelled).peekable();
         if candidates.peek().is_some() {
@@ -90,7 +101,9 @@ impl Postgres {
 
         match (functions::canonical(name), args.len()) {
             // Unlike the operator, it never truncates.
-            _ if name == "divide" => self.engine_call(name, args),
+            _ if name == "divide" => {
+                self.engine_call(name, args.into_iter().map(engine::sum_as_int).collect())
+            }
             ("+" | "-" | "*" | "/" | "%", 2) => {
                 self.arithmetic(functions::canonical(name), args.remove(0), args.remove(0))
             }
@@ -105,10 +118,12 @@ impl Postgres {
             }
             ("if", 3) => self.case(vec![(args.remove(0), args.remove(0))], args.pop()),
             _ if CONFLICTING.contains(&name) => Err(no_signature(name, &args)),
-            _ if SHARED.contains(&name) => match args.iter().find(|arg| !arg.ty.is_physical()) {
-                Some(_) => Err(no_signature(name, &args)),
-                None => engine::call(name, args),
-            },
+            _ if SHARED.contains(&name) => {
+                match args.iter().find(|arg| is_opaque_to_engine(&arg.ty)) {
+                    Some(_) => Err(no_signature(name, &args)),
+                    None => engine::call(name, args),
+                }
+            }
             _ => self.engine_call(name, args),
         }
     }
@@ -150,7 +165,7 @@ impl Postgres {
         use {Parameter as P, SqlType as T};
         let to = match (parameter, &arg.ty) {
             (P::Any | P::More, _)
-            | (P::Numeric | P::Exact, T::Decimal { .. })
+            | (P::Numeric | P::Exact, T::Decimal { .. } | T::Numeric)
             | (P::Array, T::List(_))
             | (P::Date, T::Date)
             | (P::Local, T::PgTimestamp)
@@ -182,7 +197,7 @@ pub fn is_borrowed(name: &str) -> bool {
 
 /// Types such a call. The same applies to a series of times.
 pub fn borrowed_call(name: &str, args: Vec<Typed>) -> Result<Typed> {
-    let value = Postgres::default().call(name, args.into_iter().map(from_engine).collect())?;
+    let value = Postgres::default().wide_call(name, args.into_iter().map(from_engine).collect())?;
     match value.ty {
         SqlType::List(_) => each(value, &|element| Ok(to_engine(element))),
         _ => Ok(to_engine(value)),
@@ -200,7 +215,7 @@ fn definitions(name: &str) -> impl Iterator<Item = &'static Definition> {
 }
 
 pub fn is_function(name: &str) -> bool {
-    definitions(&with_jsonb(name)).next().is_some()
+    definitions(&with_jsonb(name)).next().is_some() || ["scale", "trim_scale"].contains(&name)
 }
 
 fn no_signature(name: &str, args: &[Typed]) -> Error {

@@ -121,8 +121,8 @@ impl Postgres {
                     engine::casts::uncounted(kernel("_pg_json", [text.expr.clone()], JSON));
                 kernel("coalesce", [number.expr, quoted(text).expr], JSON)
             }
-            &super::types::NUMERIC => kernel("_pg_json", [self.text(value)?.expr], JSON),
-            SqlType::Bool | SqlType::Int | SqlType::Decimal { .. } | SqlType::Map(..) => {
+            &super::types::FIXED_NUMERIC => kernel("_pg_json", [self.text(value)?.expr], JSON),
+            ty if ty.is_numeric() || matches!(ty, SqlType::Bool | SqlType::Map(..)) => {
                 Typed::new(value.expr.cast(JSON.physical()), JSON)
             }
             SqlType::List(_) => kernel(

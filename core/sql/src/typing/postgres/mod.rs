@@ -11,16 +11,18 @@ mod arrays;
 mod casts;
 mod coercion;
 mod functions;
+mod integers;
 mod json;
+pub(super) mod numeric;
 mod strings;
 mod time;
 mod time_functions;
 mod types;
 
 pub use functions::{borrowed_call, is_borrowed, is_function};
-pub(super) use time::{elapsed, interval_length, of_micros, of_packed, packed};
-pub use time::{fixed_micros, from_engine, micros, to_engine};
-pub use types::{Modifier, Target, number, type_name};
+pub(super) use time::{elapsed, interval_length, of_packed, packed};
+pub use time::{fixed_micros, from_engine, micros, of_micros, to_engine};
+pub use types::{FIXED_NUMERIC, Modifier, Target, number, type_name};
 
 use super::{Typed, physical};
 use arrow_array::Array;

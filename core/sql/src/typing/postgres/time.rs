@@ -2,6 +2,7 @@
 
 use super::super::{self as engine, Typed};
 use super::coercion::{is_untyped, read_number};
+use super::types::FIXED_NUMERIC;
 use super::{constant_int, evaluate, kernel, null, type_name};
 use crate::Postgres;
 use crate::plan::arguments;
@@ -34,8 +35,8 @@ pub fn of_micros(time: Expr, ty: &SqlType) -> Typed {
     match ty {
         Date => kernel("date_trunc", [lit("day"), millis(time)], Date),
         Timestamp => Typed::new(millis(time), Timestamp),
-        PgTimestamp => kernel("_pg_timestamp_text", [time], PgTimestamp),
-        _ => kernel("_pg_instant_text", [time], PgTimestampTz),
+        PgTimestamp => kernel("_pg_timestamp", [time], PgTimestamp),
+        _ => kernel("_pg_instant", [time], PgTimestampTz),
     }
 }
 
@@ -102,7 +103,8 @@ pub fn from_engine(value: Typed) -> Typed {
     }
 }
 
-/// Converts a value for the engine's functions and builders, which have milliseconds.
+/// Converts a value for the engine's functions and builders, which have milliseconds and fixed
+/// scales.
 pub fn to_engine(value: Typed) -> Typed {
     match value.ty {
         PgTimestamp | PgTimestampTz => {
@@ -116,7 +118,8 @@ pub fn to_engine(value: Typed) -> Typed {
                 .and_then(|i| engine::typed_literal(&SqlType::Interval, &i.to_string()).ok());
             literal.unwrap_or_else(|| Typed::of_packed(call("_interval", [value.expr])))
         }
-        _ => value,
+        SqlType::Numeric => Typed::new(value.expr.cast(FIXED_NUMERIC.physical()), FIXED_NUMERIC),
+        _ => value.widened(),
     }
 }
 
@@ -150,7 +153,7 @@ impl Postgres {
         Ok(match (&a.ty, operator, &b.ty) {
             (Int | Time, "+", Date)
             | (PgInterval, "+", Date | Time | Timestamp | PgTimestamp | PgTimestampTz)
-            | (Int | Float | SqlType::Decimal { .. }, "*", PgInterval) => {
+            | (Int | Float | SqlType::Decimal { .. } | SqlType::Numeric, "*", PgInterval) => {
                 return self.time_arithmetic(operator, b, a);
             }
             (Date, "+" | "-", Int) => engine::call(operator, vec![a, b])?,

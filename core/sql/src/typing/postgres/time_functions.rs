@@ -170,7 +170,8 @@ fn age(pg: &Postgres, args: Vec<Typed>) -> Result<Typed> {
 fn series(mut args: Vec<Typed>, zone: &str, ty: SqlType) -> Typed {
     let (first, last, step) =
         (micros(args.remove(0)), micros(args.remove(0)), packed(args.remove(0)));
-    kernel("_pg_series", [first, last, step, lit(zone)], list_of(ty))
+    let ty = list_of(ty);
+    Typed::new(call("_pg_series", [first, last, step, lit(zone)]).cast(ty.physical()), ty)
 }
 
 fn midnight(fields: &[Typed]) -> Expr {

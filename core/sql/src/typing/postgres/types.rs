@@ -9,8 +9,9 @@ use wellhead_expr::decimal::DIGITS_MAX;
 use wellhead_expr::expr::Scalar;
 use wellhead_expr::logical::SqlType;
 
-/// A `numeric` without a scale, unless the value has one.
-pub(super) const NUMERIC: SqlType = SqlType::Decimal { precision: DIGITS_MAX, scale: 16 };
+/// A `numeric` without a scale where its values cannot have their own: in the builders, in formats
+/// with a schema, and in the tables of release 0.5.0.
+pub const FIXED_NUMERIC: SqlType = SqlType::Decimal { precision: DIGITS_MAX, scale: 16 };
 /// Holds every integer.
 pub(super) const WHOLE_NUMERIC: SqlType = SqlType::Decimal { precision: 20, scale: 0 };
 
@@ -26,7 +27,6 @@ pub struct Target {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Modifier {
     None,
-    Bits(i64),
     Length(i64),
     /// The digits of a fraction of a second.
     Precision(u32),
@@ -60,9 +60,11 @@ impl Target {
         };
 
         let (ty, modifier) = match words[..] {
-            ["smallint" | "int2"] => (SqlType::Int, Modifier::Bits(16)),
-            ["int" | "integer" | "int4"] => (SqlType::Int, Modifier::Bits(32)),
-            ["numeric" | "decimal" | "dec"] if size.is_none() => (NUMERIC, Modifier::AnyScale),
+            ["smallint" | "int2"] => (SqlType::SmallInt, Modifier::None),
+            ["int" | "integer" | "int4"] => (SqlType::Integer, Modifier::None),
+            ["numeric" | "decimal" | "dec"] if size.is_none() => {
+                (SqlType::Numeric, Modifier::AnyScale)
+            }
             ["varchar"] | ["character" | "char", "varying"] => {
                 (SqlType::String, size.map_or(Modifier::None, |n| Modifier::Length(n.into())))
             }
@@ -90,8 +92,6 @@ impl Target {
     /// Its name in `information_schema`, if that says more than its [`SqlType`].
     pub fn narrow_name(&self) -> Option<&'static str> {
         match (&self.ty, self.modifier) {
-            (SqlType::Int, Modifier::Bits(16)) => Some("smallint"),
-            (SqlType::Int, Modifier::Bits(_)) => Some("integer"),
             (SqlType::String, Modifier::Length(_)) => Some("character varying"),
             _ => None,
         }
@@ -99,8 +99,8 @@ impl Target {
 
     /// Whether an assignment refuses everyday values that its column could store.
     pub fn is_restrictive(&self) -> bool {
-        self.ty == SqlType::PgUuid
-            || matches!(self.modifier, Modifier::Bits(16) | Modifier::Length(_))
+        matches!(self.ty, SqlType::PgUuid | SqlType::SmallInt)
+            || matches!(self.modifier, Modifier::Length(_))
     }
 }
 
@@ -108,9 +108,11 @@ impl Target {
 pub fn type_name(ty: &SqlType) -> String {
     let name = match ty {
         SqlType::Bool => "boolean",
+        SqlType::SmallInt => "smallint",
+        SqlType::Integer => "integer",
         SqlType::Int => "bigint",
         SqlType::Float => "double precision",
-        SqlType::Decimal { .. } => "numeric",
+        SqlType::Decimal { .. } | SqlType::Numeric => "numeric",
         SqlType::String => "text",
         SqlType::Bytes => "bytea",
         SqlType::Json => "jsonb",
@@ -120,14 +122,17 @@ pub fn type_name(ty: &SqlType) -> String {
         SqlType::PgTimestampTz | SqlType::Timestamp => "timestamp with time zone",
         SqlType::PgInterval | SqlType::Duration | SqlType::FractionalDuration => "interval",
         SqlType::List(of) => return format!("{}[]", type_name(of)),
-        other => return other.to_string(),
+        other => return other.widened().to_string(),
     };
     name.to_owned()
 }
 
-/// An integer, or else a numeric. Beyond 38 digits it is a float.
+/// An `integer`, a `bigint`, or else a numeric. Beyond 38 digits it is a float.
 pub fn number(text: &str) -> Result<Typed> {
     let digits = text.replace('_', "");
+    if let Ok(n) = digits.parse::<i32>() {
+        return Ok(literal(n.into()).with_type(SqlType::Integer));
+    }
     match Decimal::parse(&digits).filter(|_| digits.parse::<i64>().is_err()) {
         Some(exact) => Ok(literal(Scalar::Decimal(exact))),
         None => super::super::number(text),

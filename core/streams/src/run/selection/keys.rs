@@ -8,7 +8,7 @@ use wellhead_streams_plan::Source;
 
 /// Each key costs a request per partition, so more keys are scanned for.
 const KEYS_MAX: usize = 100;
-/// The text format ignores it.
+/// The text format ignores it before a number.
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// The record keys outside of which a condition holds for no row.

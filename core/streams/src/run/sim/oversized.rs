@@ -165,7 +165,8 @@ fn a_full_list_of_another_aggregate_lacks_only_its_dead_letters() {
         let list = lists[seed as usize % 3].replace("VALUE", "repeat('x', 9000 + s)");
         let select = format!(
             "SELECT g, cardinality({list}) AS n, count(*) AS c
-             FROM (SELECT k, max(g) AS g, sum(v) AS s FROM a GROUP BY k) WHERE g <> 'k0' GROUP BY g"
+             FROM (SELECT k, max(g) AS g, sum(v)::bigint AS s FROM a GROUP BY k)
+             WHERE g <> 'k0' GROUP BY g"
         );
         let application = application(seed, ALL, STREAM, &select);
         let write = |rows: std::ops::Range<i64>, group| {

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::types::Field;
-use arrow_array::types::Decimal128Type;
-use arrow_array::{BooleanArray, ListArray, PrimitiveArray};
+use arrow_array::types::{Decimal128Type, Int64Type};
+use arrow_array::{BooleanArray, ListArray, PrimitiveArray, TimestampMillisecondArray};
 use wellhead_base::Code;
 use wellhead_base::env::Rng;
 

@@ -4,11 +4,12 @@
 
 mod json;
 mod numbers;
+mod numeric;
 mod text;
 mod time;
 
 use super::{Args, BoundCall, Function};
-use crate::decimal::DIGITS_MAX;
+use crate::decimal::{DIGITS_MAX, Decimal};
 use crate::expr::checked::Fallible;
 use crate::expr::eval::{BytesArg, Kernel, NumberArg, StringArg, Value, decimal_column};
 use crate::failures::FailureKind;
@@ -25,7 +26,8 @@ use arrow_array::{
 use std::sync::Arc;
 use wellhead_base::Result;
 
-pub(super) const TABLES: [&[Function]; 4] = [numbers::TABLE, text::TABLE, time::TABLE, json::TABLE];
+pub(super) const TABLES: [&[Function]; 5] =
+    [numbers::TABLE, numeric::TABLE, text::TABLE, time::TABLE, json::TABLE];
 
 /// The pairs of which the first undoes the second. Typing keeps both, so that a group's expression
 /// stays recognizable inside others.
@@ -41,6 +43,7 @@ enum Parameter {
     Bool,
     Int,
     Float,
+    Numeric,
     Text,
     Bytes,
     Json,
@@ -56,6 +59,7 @@ impl Parameter {
             Parameter::Bool => Type::Bool,
             Parameter::Int => Type::Int,
             Parameter::Float => Type::Float,
+            Parameter::Numeric => Type::Numeric,
             Parameter::Text => Type::String,
             Parameter::Bytes => Type::Bytes,
             Parameter::Json => Type::Json,
@@ -97,6 +101,10 @@ impl<'a> Row<'a> {
 
     fn float(self, i: usize) -> f64 {
         NumberArg::of::<Float64Type>(&self.args[i]).get(self.row)
+    }
+
+    fn numeric(self, i: usize) -> Option<Decimal> {
+        crate::numeric::decode(self.bytes(i))
     }
 
     fn text(self, i: usize) -> &'a str {
@@ -155,6 +163,14 @@ impl Output for f64 {
 
     fn column(values: Vec<Option<f64>>) -> ArrayRef {
         Arc::new(Float64Array::from(values))
+    }
+}
+
+impl Output for Decimal {
+    const TYPE: Parameter = Parameter::Numeric;
+
+    fn column(values: Vec<Option<Decimal>>) -> ArrayRef {
+        crate::numeric::column(values.into_iter())
     }
 }
 

@@ -1,19 +1,22 @@
 //! Numbers and booleans.
 
-use super::{Function, INVALID, Kernel, Missing::Cast, NULL, function};
+use super::super::{CHECK_INTEGER, CHECK_SMALLINT};
+use super::{Function, INVALID, Kernel, Missing::Cast, NULL, Parameter, checked, function};
 use crate::Type;
 use crate::expr::functions::row;
-use crate::expr::typed::BoundCall;
+use crate::expr::typed::{Args, BoundCall};
 use crate::postgres::{number_template, text};
 use arrow_array::Float64Array;
+use arrow_array::cast::AsArray;
+use arrow_array::types::Int64Type;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
+use wellhead_base::Result;
 use wellhead_base::env::{Clock, Rng, SystemClock};
 
 pub(super) const TABLE: &[Function] = &[
     function!("_pg_int"(Text), Cast("integer"), |r| r.text(0).trim().parse::<i64>().ok()),
     function!("_pg_bool"(Text), Cast("boolean"), |r| text::parse_bool(r.text(0))),
-    // The second argument is the number of bits.
     function!("_pg_store_float"(Text, Float), INVALID, |r| {
         Some(r.float(1)).filter(|x| x.is_finite())
     }),
@@ -22,8 +25,10 @@ pub(super) const TABLE: &[Function] = &[
         let has_infinite = !base.is_finite() || !exponent.is_finite();
         Some(base.powf(exponent)).filter(|power| power.is_finite() || has_infinite)
     }),
-    function!("_pg_int2"(Int), Cast("smallint"), |r| i16::try_from(r.int(0)).ok().map(i64::from)),
-    function!("_pg_int4"(Int), Cast("integer"), |r| i32::try_from(r.int(0)).ok().map(i64::from)),
+    row("_pg_int2", &[], (1, 1), "_pg_int2", |args| within(args, "smallint", 16)),
+    row("_pg_int4", &[], (1, 1), "_pg_int4", |args| within(args, "integer", 32)),
+    row(CHECK_SMALLINT, &[], (1, 1), CHECK_SMALLINT, |args| within(args, "smallint", 16)),
+    row(CHECK_INTEGER, &[], (1, 1), CHECK_INTEGER, |args| within(args, "integer", 32)),
     function!("_pg_round"(Float), NULL, |r| Some(r.float(0).round_ties_even())),
     function!("_pg_float_text"(Float), NULL, |r| Some(text::of_float(r.float(0)))),
     // A numeric takes 15 digits of a float.
@@ -57,6 +62,19 @@ pub(super) const TABLE: &[Function] = &[
         Some(text::of_uuid(version_4))
     })),
 ];
+
+/// Its argument, which fails unless it fits a type of this many bits.
+fn within(args: &mut Args<'_>, ty: &'static str, bits: u32) -> Result<BoundCall> {
+    let fits = move |n: i64| n >> (bits - 1) == n >> 63;
+    let kernel: Kernel = Arc::new(move |args, _| {
+        let ints = args[0].array().as_primitive::<Int64Type>();
+        if ints.values().iter().fold(true, |all, n| all & fits(*n)) {
+            return Ok(args[0].array().clone());
+        }
+        Ok(Arc::new(ints.unary_opt::<_, Int64Type>(|n| fits(n).then_some(n))))
+    });
+    Ok(BoundCall::Kernel(Type::Int, checked(args, &[Parameter::Int], Cast(ty), kernel)?))
+}
 
 /// It takes a number that tells its calls apart, which its kernel does not get.
 const fn volatile(function: Function) -> Function {

@@ -1,17 +1,29 @@
 //! Timestamps and intervals. A time is an int of microseconds, and a unit is canonical. An empty
 //! zone marks a `timestamp` without time zone.
 
-use super::{Function, INVALID, Missing::Cast, OUT_OF_CALENDAR, Row, function};
+use super::super::row;
+use super::{
+    Function, INVALID, Missing::Cast, OUT_OF_CALENDAR, Parameter, Row, bind, checked, function,
+};
+use crate::expr::eval::Kernel;
+use crate::expr::typed::{Args, BoundCall};
 use crate::postgres::interval::{Interval, micros_of_seconds};
 use crate::postgres::time_template;
 use crate::postgres::timestamp::{self, DAY, HOUR, MINUTE, in_range};
 use crate::postgres::zone::Zone;
+use crate::types::{Type, integers};
+use arrow_array::types::Int64Type;
+use std::sync::Arc;
+use wellhead_base::Result;
 
 /// As for a series of integers.
 const SERIES_MAX: usize = 1_000_000;
 
 pub(super) const TABLE: &[Function] = &[
-    function!("_pg_micros"(Text), Cast("timestamp"), |r| timestamp::parse_stored(r.text(0))),
+    row("_pg_micros", &[], (1, 1), "_pg_micros", micros),
+    row("_pg_timestamp", &[], (1, 1), "_pg_timestamp", |args| of_micros(args, false)),
+    row("_pg_instant", &[], (1, 1), "_pg_instant", |args| of_micros(args, true)),
+    // Only the plans of release 0.5.0 have these two.
     function!("_pg_timestamp_text"(Int), OUT_OF_CALENDAR, |r| timestamp::stored_text(
         r.int(0),
         false
@@ -37,9 +49,7 @@ pub(super) const TABLE: &[Function] = &[
     )),
     function!("_pg_to_local"(Int, Text), INVALID, |r| zone(r, 1)??.to_local(r.int(0))),
     function!("_pg_to_instant"(Int, Text), INVALID, |r| zone(r, 1)??.to_instant(r.int(0))),
-    function!("_pg_date_trunc"(Text, Int, Text), INVALID, |r| {
-        timestamp::truncate(r.text(0), r.int(1), rules(r, 2)?)
-    }),
+    row("_pg_date_trunc", &[], (3, 3), "_pg_date_trunc", date_trunc),
     function!("_pg_extract"(Text, Int, Text), INVALID, |r| {
         timestamp::field(r.text(0), r.int(1), rules(r, 2)?)
     }),
@@ -107,6 +117,45 @@ pub(super) const TABLE: &[Function] = &[
         time_template::format_interval(r.interval(0)?, r.text(1))
     }),
 ];
+
+/// The number of a timestamp. In a plan of release 0.5.0, a timestamp is text.
+fn micros(args: &mut Args<'_>) -> Result<BoundCall> {
+    if !matches!(args.ty(0), Some(Type::Micros { .. })) {
+        let parse = |r: Row<'_>| timestamp::parse_stored(r.text(0));
+        return bind(args, &[Parameter::Text], Cast("timestamp"), parse);
+    }
+    let kernel: Kernel = Arc::new(|args, _| Ok(Arc::new(integers::as_ints(args[0].array()))));
+    Ok(BoundCall::Kernel(Type::Int, kernel))
+}
+
+fn of_micros(args: &mut Args<'_>, is_instant: bool) -> Result<BoundCall> {
+    let ty = Type::Micros { is_instant };
+    let result = ty.clone();
+    let kernel: Kernel = Arc::new(move |args, _| {
+        let times = integers::as_ints(args[0].array());
+        let all_fit = times.values().iter().all(|time| in_range(*time).is_some());
+        Ok(integers::typed(if all_fit { times } else { times.unary_opt(in_range) }, &result))
+    });
+    Ok(BoundCall::Kernel(ty, checked(args, &[Parameter::Int], OUT_OF_CALENDAR, kernel)?))
+}
+
+/// Truncates whole columns if the unit has a fixed length in a constant zone, as an hour in UTC
+/// does.
+fn date_trunc(args: &mut Args<'_>) -> Result<BoundCall> {
+    const PARAMETERS: &[Parameter] = &[Parameter::Text, Parameter::Int, Parameter::Text];
+    let is_utc = matches!(args.constant_text(2), Some("" | "UTC"));
+    let length = args.constant_text(0).and_then(timestamp::unit_length);
+    let (true, Some(length)) = (is_utc, length) else {
+        let one = |r: Row<'_>| timestamp::truncate(r.text(0), r.int(1), rules(r, 2)?);
+        return bind(args, PARAMETERS, INVALID, one);
+    };
+
+    let kernel: Kernel = Arc::new(move |args, _| {
+        let floor = |time| in_range(time).map(|time| time - time.rem_euclid(length));
+        Ok(Arc::new(integers::as_ints(args[1].array()).unary_opt::<_, Int64Type>(floor)))
+    });
+    Ok(BoundCall::Kernel(Type::Int, checked(args, PARAMETERS, INVALID, kernel)?))
+}
 
 /// None for an invalid zone, and `Some(None)` for none.
 #[allow(clippy::option_option)]

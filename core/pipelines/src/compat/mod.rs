@@ -1,12 +1,42 @@
 //! Reads the records of earlier releases.
 
+mod text_times;
+
+pub(crate) use text_times::with_text_times;
+
 use crate::catalog::{Job, Object, Relation, Work};
+use serde::{Deserialize, Serialize};
 use wellhead_streams::sql::Catalog;
+
+/// Which types a job's state and output have.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Typing {
+    /// Release 0.5.0 or an earlier one has compiled it.
+    #[default]
+    Release5,
+    /// It was edited since. Its timestamps are still text, so that its state or its files continue.
+    TextTimes,
+    Current,
+}
+
+impl Typing {
+    // Serde passes a reference.
+    #[allow(clippy::trivially_copy_pass_by_ref)]
+    pub(crate) fn is_release_5(&self) -> bool {
+        *self == Typing::Release5
+    }
+}
 
 impl Object {
     /// Whether its plan is from a statement that can no longer be compiled.
     pub(crate) fn has_classic_query(&self) -> bool {
         self.job.is_some() && !self.is_sink() && !wellhead_sql::is_postgres(&self.statement)
+    }
+
+    /// Whether compiling its statement again could give its results other types.
+    pub(crate) fn has_earlier_types(&self) -> bool {
+        self.job.as_ref().is_some_and(|job| job.typing.is_release_5())
     }
 
     /// The stored object as this release would have written it.
@@ -15,15 +45,17 @@ impl Object {
         if let Some(Job { work: Work::Sink { options, .. }, .. }) = &mut self.job {
             options.retain(|(name, _)| name != "layout");
         }
-        self.with_dates()
-    }
 
-    /// Release 0.3.0 stored a DATE column as a timestamp, and 0.4.0 a `timestamptz`.
-    fn with_dates(mut self) -> Object {
+        let members = self.pipeline.iter_mut().flat_map(|pipeline| &mut pipeline.members);
+        let relations = self.relation.iter_mut().chain(members.map(|member| &mut member.relation));
+        for Relation { definition, .. } in relations {
+            if let Some(typed) = Catalog::retype_text_times(definition) {
+                *definition = typed;
+            }
+        }
+
         if let (Some(Relation { topic: Some(_), definition, .. }), None) =
             (&mut self.relation, &self.job)
-            && let text = self.statement.to_ascii_lowercase()
-            && ["date", "tz", "zone"].iter().any(|word| text.contains(word))
             && let Some(typed) = Catalog::restore_types(definition, &self.statement)
         {
             *definition = typed;

@@ -1,0 +1,58 @@
+//! The operators and functions of a `numeric` without a declared scale.
+
+use super::super::Function;
+use super::{Missing, NULL, function};
+use crate::decimal::Decimal;
+use crate::failures::FailureKind;
+use crate::numeric::{self, KEY_BYTES, Rounding};
+
+const OVERFLOW: Missing = Missing::Failure(FailureKind::Overflow);
+const BY_ZERO: Missing = Missing::Failure(FailureKind::DivisionByZero);
+
+pub(super) const TABLE: &[Function] = &[
+    // Equal values have equal keys, and keys sort by value.
+    function!("_pg_numeric_key"(Numeric), NULL, |r| Some(r.bytes(0).get(..KEY_BYTES)?.to_vec())),
+    function!("_pg_trim_scale"(Numeric), NULL, |r| r.numeric(0).map(numeric::trim)),
+    function!("_pg_scale"(Numeric), NULL, |r| Some(i64::from(r.numeric(0)?.scale()))),
+    function!("_pg_numeric_add"(Numeric, Numeric), OVERFLOW, |r| {
+        numeric::add(r.numeric(0)?, r.numeric(1)?)
+    }),
+    function!("_pg_numeric_sub"(Numeric, Numeric), OVERFLOW, |r| {
+        numeric::add(r.numeric(0)?, numeric::negate(r.numeric(1)?)?)
+    }),
+    function!("_pg_numeric_mul"(Numeric, Numeric), OVERFLOW, |r| {
+        numeric::multiply(r.numeric(0)?, r.numeric(1)?)
+    }),
+    function!("_pg_numeric_div"(Numeric, Numeric), BY_ZERO, |r| {
+        numeric::divide(r.numeric(0)?, r.numeric(1)?)
+    }),
+    function!("_pg_numeric_div_trunc"(Numeric, Numeric), BY_ZERO, |r| {
+        numeric::whole_quotient(r.numeric(0)?, r.numeric(1)?)
+    }),
+    function!("_pg_numeric_mod"(Numeric, Numeric), BY_ZERO, |r| {
+        numeric::remainder(r.numeric(0)?, r.numeric(1)?)
+    }),
+    function!("_pg_numeric_power"(Numeric, Int), OVERFLOW, |r| {
+        numeric::power(r.numeric(0)?, r.int(1))
+    }),
+    function!("_pg_numeric_neg"(Numeric), NULL, |r| numeric::negate(r.numeric(0)?)),
+    function!("_pg_numeric_abs"(Numeric), NULL, |r| {
+        r.numeric(0).and_then(|value| Decimal::new(value.units().abs(), value.scale()))
+    }),
+    function!("_pg_numeric_sign"(Numeric), NULL, |r| Decimal::new(
+        r.numeric(0)?.units().signum(),
+        0
+    )),
+    function!("_pg_numeric_round"(Numeric, Int), OVERFLOW, |r| {
+        numeric::round(r.numeric(0)?, r.int(1), Rounding::Nearest)
+    }),
+    function!("_pg_numeric_trunc"(Numeric, Int), OVERFLOW, |r| {
+        numeric::round(r.numeric(0)?, r.int(1), Rounding::TowardZero)
+    }),
+    function!("_pg_numeric_floor"(Numeric), OVERFLOW, |r| {
+        numeric::round(r.numeric(0)?, 0, Rounding::Down)
+    }),
+    function!("_pg_numeric_ceil"(Numeric), OVERFLOW, |r| {
+        numeric::round(r.numeric(0)?, 0, Rounding::Up)
+    }),
+];
