@@ -118,6 +118,46 @@ func TestValuesComeBackAsTheyWereGiven(t *testing.T) {
 	}
 }
 
+// The expected values are those of PostgreSQL through lib/pq.
+func TestBytesAndTimesTakeTheTypeOfTheirPlace(t *testing.T) {
+	db := open(t, t.TempDir(), `CREATE TABLE t (id int PRIMARY KEY, doc jsonb, note text, raw bytea,
+		day date, wall timestamp, at timestamptz)`)
+	midnight := time.Date(2024, 3, 1, 0, 0, 0, 1000, time.FixedZone("CET", 3600))
+	document, tea := []byte(`{"n":1}`), []byte("tea")
+	_, err := db.Exec("INSERT INTO t VALUES (?, ?, ?, ?, ?, ?, ?)",
+		1, document, tea, tea, midnight, midnight, midnight)
+	must(t, err)
+
+	for _, c := range []struct {
+		query string
+		value any
+		want  string
+	}{
+		{"SELECT concat_ws('|', doc, note, raw) FROM t WHERE note = $1", tea, `{"n": 1}|tea|\x746561`},
+		{"SELECT day::text FROM t WHERE day = $1", midnight, "2024-03-01"},
+		{"SELECT wall::text FROM t WHERE wall = $1", midnight, "2024-03-01 00:00:00.000001"},
+		{"SELECT at::text FROM t WHERE at = $1", midnight, "2024-02-29 23:00:00.000001+00"},
+		{"SELECT id FROM t WHERE day = ANY($1)", []time.Time{midnight}, "1"},
+		{"SELECT id FROM t WHERE note IN $1", [][]byte{tea}, "1"},
+		{"SELECT id FROM t WHERE note LIKE $1", []byte("t%"), "1"},
+		{"SELECT id FROM t WHERE doc @> $1", document, "1"},
+		{"SELECT ($1 - interval '1 hour')::text", midnight, "2024-02-29 22:00:00.000001+00"},
+		{"SELECT $1::time::text", midnight, "00:00:00.000001"},
+		{"SELECT encode($1, 'hex')", []byte{0, 255}, "00ff"},
+		{"SELECT $1", []byte{255}, "\xff"},
+		{"UPDATE t SET note = $1 RETURNING note", []byte("it's"), "it's"},
+		{"CREATE TABLE u (s text); INSERT INTO u VALUES ($1); SELECT s FROM u", tea, "tea"},
+	} {
+		var got string
+		if err := db.QueryRow(c.query, c.value).Scan(&got); err != nil || got != c.want {
+			t.Errorf("%s: got %q (%v), want %q", c.query, got, err, c.want)
+		}
+	}
+
+	_, err = db.Exec("UPDATE t SET note = $1", []byte{255})
+	wantError(t, err, kafka.ErrInvalidArg, "the parameter $1: bytes that are not UTF-8")
+}
+
 func TestAStandardUUIDIsAParameter(t *testing.T) {
 	db := open(t, t.TempDir(), "CREATE TABLE things (id uuid PRIMARY KEY)")
 	want := uuid.MustParse("a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11")

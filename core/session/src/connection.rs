@@ -10,7 +10,7 @@ use crate::information_schema;
 use crate::lookups::PreparedLookups;
 use crate::namespace::Namespace;
 use crate::origin::Origin;
-use crate::parameters::{Parameters, Template};
+use crate::parameters::{Adaptation, Parameters, Template};
 use crate::push::PushQuery;
 use crate::session::{Session, SessionOptions};
 use crate::sink::{Output, RowSink};
@@ -120,6 +120,9 @@ impl Connection {
         if let Some(found) = self.repeat_lookup(script, parameters, self.names().topics.timeout) {
             return Ok(found);
         }
+        if let Some(adaptation) = Adaptation::of(self, script, parameters) {
+            return self.adapted_statements(script, &adaptation, keep_waiting);
+        }
         parameters.apply(script, |bound| {
             let statements = self.parse(bound)?;
             let result = self.statements(&statements, keep_waiting)?;
@@ -139,6 +142,26 @@ impl Connection {
         let mut result = Output::default();
         for at in 0..script.len() {
             result = followed_by(result, self.statement(script, at, keep_waiting)?);
+        }
+        Ok(result)
+    }
+
+    fn adapted_statements(
+        &mut self,
+        script: &str,
+        adaptation: &Adaptation<'_>,
+        keep_waiting: &mut dyn FnMut() -> bool,
+    ) -> Result<Output> {
+        // A SET in the script must not apply to the statements before it.
+        let dialect = self.dialect.clone();
+        let mut result = Output::default();
+        for at in 0..adaptation.statement_count() {
+            let output = adaptation.values(self, at)?.apply(script, |bound| {
+                let statements = parse::parse_connection_script(bound, &dialect)?;
+                check_all_end(&statements)?;
+                self.statement(&statements, at, keep_waiting)
+            })?;
+            result = followed_by(result, output);
         }
         Ok(result)
     }

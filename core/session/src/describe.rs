@@ -27,7 +27,15 @@ impl Connection {
         parsed: &Parsed,
         parameters: Vec<Option<Target>>,
     ) -> Result<Description> {
-        let (describer, text) = (Describer::new(parameters), SqlType::String);
+        self.describe_with(parsed, Describer::new(parameters))
+    }
+
+    pub(crate) fn describe_with(
+        &mut self,
+        parsed: &Parsed,
+        describer: Describer,
+    ) -> Result<Description> {
+        let text = SqlType::String;
         let columns = match &parsed.statement {
             Statement::OneOff { query, describes: false } if query.explains() => self
                 .describe_query(&describer, query)

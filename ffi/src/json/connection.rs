@@ -32,8 +32,8 @@ impl LazyConnection {
         let Some(properties) = &self.properties else {
             return Err(Error::invalid_arg("execute needs a handle of wh_admin_new"));
         };
-        let (script, parameters) =
-            (r.get("script").text()?, Parameters::from_json(r.get("params").0)?);
+        let script = r.get("script").text()?;
+        let parameters = Parameters::from_json(r.get("params").0)?.adapting();
 
         let mut held = self.connection.lock();
         let connection = match &mut *held {

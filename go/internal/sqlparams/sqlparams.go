@@ -19,7 +19,7 @@ type encoder struct{ keepsMicros bool }
 // Encode takes positional values, or one map[string]any of named values.
 func Encode(params []any) (any, error) { return encoder{}.encodeAll(params) }
 
-// EncodeMicros is like Encode, but keeps microseconds.
+// EncodeMicros is like Encode, but keeps microseconds, and the offset of a time.
 func EncodeMicros(params []any) (any, error) { return encoder{true}.encodeAll(params) }
 
 func (e encoder) encodeAll(params []any) (any, error) {
@@ -47,7 +47,7 @@ func (e encoder) encode(value any) (_ any, err error) {
 		return nil, nil
 	case time.Time:
 		if e.keepsMicros {
-			return typed{"timestamp": v.UTC().Format("2006-01-02T15:04:05.000000Z")}, nil
+			return typed{"timestamp": v.Format("2006-01-02 15:04:05.000000-07:00:00")}, nil
 		}
 		return typed{"timestamp": strconv.FormatInt(v.UnixMilli(), 10)}, nil
 	case time.Duration:

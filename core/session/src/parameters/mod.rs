@@ -1,9 +1,11 @@
 //! Query parameters. Each placeholder token is replaced by a typed literal before parsing, because
 //! the text of a view or a stored query must be complete without its caller.
 
+mod adaptation;
 mod placeholders;
 mod value;
 
+pub(crate) use adaptation::Adaptation;
 pub use value::Parameter;
 
 use placeholders::{Context, Placeholder};
@@ -20,6 +22,8 @@ pub struct Parameters {
     /// By name, or by position from "1".
     values: BTreeMap<String, Parameter>,
     positional: usize,
+    /// See [`Parameters::adapting`].
+    adapts: bool,
 }
 
 impl Parameters {
@@ -55,7 +59,16 @@ impl Parameters {
             Value::Object(all) => all.iter().map(|(name, v)| read(name.clone(), v)).collect(),
             _ => Err(Error::invalid_arg("the parameters must be a list or an object")),
         };
-        Ok(Parameters { values: values?, positional: json.as_array().map_or(0, Vec::len) })
+        let positional = json.as_array().map_or(0, Vec::len);
+        Ok(Parameters { values: values?, positional, adapts: false })
+    }
+
+    /// Lets bytes and times take the type of their place, for a language that has one type for
+    /// several of SQL's. Only `Connection::execute` does that.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn adapting(self) -> Parameters {
+        Parameters { adapts: true, ..self }
     }
 
     /// The names and numbers of a script's placeholders, in order.

@@ -3,6 +3,7 @@
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::Value;
 use wellhead_base::{Error, Result, SqlState};
+use wellhead_sql::SqlType;
 use wellhead_streams::{Decimal, Scalar};
 
 /// The value of a placeholder. It converts from what [`Scalar`] converts from.
@@ -17,6 +18,8 @@ enum Kind {
     List(Vec<Parameter>),
     /// A text or null, and the name of the type to which it is cast.
     Cast(Scalar, String),
+    /// The placeholder with this number, in a statement that is only described.
+    Numbered(usize),
 }
 
 impl<T: Into<Scalar>> From<T> for Parameter {
@@ -112,8 +115,59 @@ impl Parameter {
             Kind::Typed("JSON", text) => format!("CAST({} AS json)", quoted(text)),
             Kind::Typed(keyword, text) => format!("{keyword} {}", quoted(text)),
             Kind::Cast(value, type_name) => format!("CAST({value} AS {type_name})"),
+            Kind::Numbered(number) => format!("${number}"),
             Kind::List(_) => format!("ARRAY[{}]", self.elements().unwrap_or_default()),
         }
+    }
+
+    pub(super) fn numbered(number: usize) -> Parameter {
+        Parameter(Kind::Numbered(number))
+    }
+
+    /// The type of bytes, of a time with a zone, or of a list of either. A literal of any other
+    /// value means the same in every place.
+    pub(super) fn adaptable_type(&self) -> Option<SqlType> {
+        match &self.0 {
+            Kind::Scalar(Scalar::Bytes(_)) => Some(SqlType::Bytes),
+            Kind::Typed("TIMESTAMP", text) if has_zone(text) => Some(SqlType::PgTimestampTz),
+            Kind::List(all) => {
+                all.iter().find_map(Parameter::adaptable_type).map(|of| SqlType::List(of.into()))
+            }
+            _ => None,
+        }
+    }
+
+    /// Bytes are the text that they spell in a place of any other type. A time gives its own day
+    /// and clock to a place without a zone.
+    pub(super) fn adapted(&self, place: &SqlType) -> Result<Parameter> {
+        Ok(match (&self.0, place) {
+            (Kind::Scalar(Scalar::Bytes(_)), SqlType::Bytes) => self.clone(),
+            (Kind::Scalar(Scalar::Bytes(bytes)), _) => {
+                let text = str::from_utf8(bytes).map_err(|_| {
+                    let why = "bytes that are not UTF-8 can only be a bytea";
+                    Error::sql(SqlState::CharacterNotInRepertoire, why)
+                })?;
+                match place {
+                    SqlType::Json => Parameter::parse("json", text)?,
+                    _ => text.into(),
+                }
+            }
+            (Kind::Typed("TIMESTAMP", text), SqlType::PgTimestamp) => {
+                Parameter::cast(Some(text.clone()), "timestamp".to_owned())
+            }
+            (Kind::Typed("TIMESTAMP", text), SqlType::Date) => {
+                Parameter::cast(Some(text.clone()), "date".to_owned())
+            }
+            (Kind::Typed("TIMESTAMP", text), SqlType::Time) => {
+                Parameter::cast(Some(text.clone()), "time".to_owned())
+            }
+            (Kind::List(all), _) => {
+                // The list that follows IN has the place of one element.
+                let of = if let SqlType::List(of) = place { of } else { place };
+                Parameter::list(all.iter().map(|one| one.adapted(of)).collect::<Result<_>>()?)
+            }
+            _ => self.clone(),
+        })
     }
 
     pub(super) fn key_value(&self) -> Option<Value> {

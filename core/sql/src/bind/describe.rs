@@ -29,6 +29,12 @@ impl Describer {
         Describer(ParameterTypes { known: parameters.into(), ..ParameterTypes::default() })
     }
 
+    /// Takes the type that each placeholder has unless its place has another.
+    pub fn preferring(preferred: Vec<SqlType>) -> Describer {
+        let known = vec![None; preferred.len()].into();
+        Describer(ParameterTypes { known, preferred, ..ParameterTypes::default() })
+    }
+
     /// None for a placeholder that nothing has used.
     pub fn into_parameters(self) -> Vec<Option<Target>> {
         self.0.known.into_inner()

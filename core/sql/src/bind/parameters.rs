@@ -41,6 +41,8 @@ pub(super) struct ParameterTypes {
     pub known: RefCell<Vec<Option<Target>>>,
     /// Values that stand in for the placeholders where a constant is needed. The others are null.
     pub samples: RefCell<BTreeMap<usize, Scalar>>,
+    /// By index: the type that a placeholder has wherever it fits, instead of text.
+    pub preferred: Vec<SqlType>,
 }
 
 impl ParameterTypes {
@@ -64,6 +66,15 @@ impl ParameterTypes {
             }
         };
         self.samples.borrow_mut().extend(placeholder(operand).zip(Some(sample)));
+    }
+
+    /// The type that a placeholder has if nothing else decides.
+    fn preferred(&self, e: &E) -> SqlType {
+        placeholder(e).and_then(|index| self.preferred.get(index)).cloned().unwrap_or(TEXT)
+    }
+
+    fn expect_default(&self, e: &E) -> bool {
+        self.expect(e, &self.preferred(e).into())
     }
 
     fn is_unknown(&self, e: &E) -> bool {
@@ -105,7 +116,7 @@ impl Binder<'_> {
     /// The value of a placeholder. For any other expression, it types those among the operands.
     pub fn parameter_node(&mut self, e: &E) -> Result<Option<Typed>> {
         let (Some(types), Some(pg)) = (self.parameters, self.postgres()) else { return Ok(None) };
-        if !types.expect(e, &TEXT.into()) {
+        if !types.expect_default(e) {
             return self.infer_operands(types, e).map(|()| None);
         }
         let missing =
@@ -141,6 +152,10 @@ impl Binder<'_> {
             E::InSubquery { expr, .. } => self.try_candidates(types, e, &row(expr)),
             E::Like { any: true, pattern, .. } | E::ILike { any: true, pattern, .. } => {
                 self.expect_parameter(pattern, List(Box::new(TEXT)));
+            }
+            E::Like { expr, pattern, .. } | E::ILike { expr, pattern, .. } => {
+                self.expect_parameter(expr, TEXT);
+                self.expect_parameter(pattern, TEXT);
             }
             E::Case { operand, conditions, else_result, .. } => {
                 let tests = conditions.iter().map(|when| &when.condition);
@@ -202,6 +217,7 @@ impl Binder<'_> {
 
         let beside = self.expr(other)?.ty;
         let ty = match (op, &beside) {
+            (_, PgInterval) if types.preferred(unknown) == PgTimestampTz => PgTimestampTz,
             (B::HashArrow | B::HashLongArrow | B::QuestionPipe | B::QuestionAnd, Json) => {
                 List(Box::new(TEXT))
             }
@@ -296,6 +312,14 @@ impl Binder<'_> {
             return;
         }
         let before = types.known.borrow().clone();
+
+        if !types.preferred.is_empty() {
+            unknown.iter().for_each(|operand| _ = types.expect_default(operand));
+            if self.expr(e).is_ok() {
+                return;
+            }
+            types.known.borrow_mut().clone_from(&before);
+        }
 
         for combination in 0..CANDIDATES.len().pow(unknown.len() as u32) {
             for (operand, nth) in unknown.iter().zip(0..) {
