@@ -2,11 +2,11 @@
 //!
 //! Lists, structs and maps are read recursively. A value must have no leading white space.
 
-use super::scan::Scanner;
+use super::scan::{Scanner, non_finite};
 use super::{Column, base64_text};
-use crate::calendar;
 use crate::postgres::timestamp;
 use crate::types::Type;
+use crate::{calendar, decimal};
 use std::borrow::Cow;
 
 /// The powers of ten that scale a mantissa of up to 15 digits.
@@ -51,8 +51,17 @@ pub fn value(text: &[u8], escaped: bool, column: &mut Column) -> Result<(), Stri
             let time = timestamp::parse_stored(&unquote(text, escaped)?);
             column.int(time.ok_or_else(|| mismatch(text, "a timestamp"))?);
         }
+        Type::Float if let Some((_, x)) = non_finite(text) => column.float(x),
         Type::Float if number => {
             column.float(float(text).ok_or_else(|| mismatch(text, "within a double's range"))?);
+        }
+        // A float such as 3.3000000000000003 is rounded, as in an assignment.
+        &Type::Decimal { precision, scale: scale @ 1.. }
+            if number
+                && let Ok((units, _)) = decimal::read(text, scale)
+                && decimal::fits(units, precision) =>
+        {
+            column.decimal(units);
         }
         Type::Decimal { .. } | Type::Numeric if number => column.decimal_text(text)?,
         // Producers often write decimals as strings to preserve their digits.

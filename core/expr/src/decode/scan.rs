@@ -24,6 +24,18 @@ pub struct Scanner<'a> {
     pub at: usize,
     /// Whether the input needs UTF-8 validation at the end.
     pub saw_non_ascii: bool,
+    /// Whether it accepts the numbers of [`non_finite`], and whether it has met one.
+    pub allows_non_finite: bool,
+    pub saw_non_finite: bool,
+}
+
+/// JSON lacks these numbers, but Python's encoder writes them.
+const NON_FINITE: [(&[u8], f64); 3] =
+    [(b"NaN", f64::NAN), (b"Infinity", f64::INFINITY), (b"-Infinity", f64::NEG_INFINITY)];
+
+/// The word and the value, if the text begins with `NaN`, `Infinity` or `-Infinity`.
+pub fn non_finite(text: &[u8]) -> Option<(&'static [u8], f64)> {
+    NON_FINITE.into_iter().find(|(word, _)| text.starts_with(word))
 }
 
 const ONES: u64 = 0x0101_0101_0101_0101;
@@ -75,7 +87,13 @@ pub fn non_digit_mask(w: u64) -> u64 {
 impl<'a> Scanner<'a> {
     #[inline]
     pub fn new(bytes: &'a [u8]) -> Scanner<'a> {
-        Scanner { bytes, at: 0, saw_non_ascii: false }
+        Scanner {
+            bytes,
+            at: 0,
+            saw_non_ascii: false,
+            allows_non_finite: false,
+            saw_non_finite: false,
+        }
     }
     pub fn error<T>(&self, what: &'static str) -> Result<T, SyntaxError> {
         Err(SyntaxError {
@@ -198,6 +216,13 @@ impl<'a> Scanner<'a> {
             return self.string();
         }
         match first {
+            b'N' | b'I' | b'-'
+                if self.allows_non_finite
+                    && let Some((word, _)) = non_finite(&self.bytes[self.at..]) =>
+            {
+                self.at += word.len();
+                self.saw_non_finite = true;
+            }
             b'-' | b'0'..=b'9' => self.number()?,
             b't' => self.word(b"true")?,
             b'f' => self.word(b"false")?,

@@ -1,6 +1,6 @@
 //! Reads `NaN` and `Infinity`, which Python and JavaScript write although JSON lacks them, as null.
 
-const WORDS: [&[u8]; 3] = [b"-Infinity", b"Infinity", b"NaN"];
+use wellhead_expr::decode::scan::non_finite;
 
 /// The value with null in their place, and how many of them were infinite. None: it has none.
 pub fn replace_with_null(json: &[u8]) -> Option<(Vec<u8>, u64)> {
@@ -12,10 +12,10 @@ pub fn replace_with_null(json: &[u8]) -> Option<(Vec<u8>, u64)> {
             escape = !escape && *b == b'\\';
         } else if *b == b'"' {
             text = true;
-        } else if let Some(word) = WORDS.iter().find(|w| json[at..].starts_with(w)) {
+        } else if let Some((word, value)) = non_finite(&json[at..]) {
             out.extend_from_slice(&json[from..at]);
             out.extend_from_slice(b"null");
-            infinite += u64::from(word.len() > 3);
+            infinite += u64::from(value.is_infinite());
             at += word.len();
             from = at;
             continue;

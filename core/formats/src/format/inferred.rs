@@ -73,7 +73,7 @@ pub(super) fn json_decoder(
     members: Arc<Members>,
     check: &InputCheck,
 ) -> JsonDecoder {
-    let mut decoder = JsonDecoder::new(fields).with_members(&members);
+    let mut decoder = JsonDecoder::new(fields).with_members(&members).allowing_non_finite();
     if source.format.has_outliers() {
         let (topic, check) = (source.topic.clone(), check.clone());
         decoder = decoder.accepting_outliers(Box::new(move |field, value| {

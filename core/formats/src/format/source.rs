@@ -4,7 +4,7 @@ use super::connect::{self, Accept};
 use super::debezium::{self, Mode, OP_COLUMN};
 use super::inferred::{self, MisfitGuard};
 use super::input_check::{InputCheck, Probe};
-use super::json::Members;
+use super::json::{JsonDecoder, Members};
 use super::source_schema::SourceSchema;
 use super::text::TextCodec;
 use super::{Decoded, Decoder, Format, NULL_KEY, Registered, time_unit};
@@ -170,6 +170,10 @@ fn value_decoder(
             (&**of, Mode::Events)
         }
         _ if !is_stream && names_envelope(source, format) => (format, Mode::Envelope),
+        Format::Json => {
+            let decoder = JsonDecoder::new(fields).with_members(members);
+            return Ok(Box::new(decoder.allowing_non_finite()));
+        }
         _ => return format.decoder_with(fields, members),
     };
     Ok(Box::new(debezium::DebeziumDecoder::new(of, fields, mode)?))

@@ -251,10 +251,10 @@ impl JsonField {
                 let text = str::from_utf8(value).unwrap_or_default();
                 calendar::parse(text.trim_matches('"')).is_some_and(is_midnight)
             }
-            (SqlType::Decimal { precision, scale }, SqlType::Int | SqlType::Float)
-                if fits_decimal(value, *precision, *scale) =>
-            {
-                true
+            // The decoder would round a longer number.
+            (SqlType::Decimal { precision, scale }, SqlType::Int | SqlType::Float) => {
+                fits_decimal(value, *precision, *scale)
+                    || decode::Column::new(&self.stored.physical(), 1).decimal_text(value).is_ok()
             }
             (stored, _) => {
                 json::append(value, &mut decode::Column::new(&stored.physical(), 1)).is_ok()

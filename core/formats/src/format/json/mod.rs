@@ -3,7 +3,7 @@
 //! Each column reads the field of the same name. `a.b` reads `b` inside the object `a`, unless a
 //! field is literally named `a.b`. A missing field is null, and the last duplicate wins. Undeclared
 //! fields are validated and skipped, and a byte-order mark is ignored. A source's decoder also has
-//! the other spellings and the defaults of `members`.
+//! the other spellings and the defaults of `members`, and reads `NaN` and `Infinity` as floats.
 //!
 //! Any value that this table does not allow makes the record unreadable:
 //!
@@ -12,7 +12,7 @@
 //! | bool | `true`, `false` |
 //! | int | a whole number that fits 64 bits, including `42.0` and `4.2e1` |
 //! | float | a number within a double's range, rounded to the nearest double |
-//! | decimal | a number or numeric string that fits the type exactly |
+//! | decimal | a number, which is rounded unless the scale is 0, or a string that fits exactly |
 //! | string | a string |
 //! | bytes | a base64 string (standard alphabet, optional padding) |
 //! | timestamp | a whole number of milliseconds, or an ISO 8601 string |
@@ -35,8 +35,7 @@ mod write;
 #[cfg(test)]
 mod tests;
 
-use super::Column;
-use super::{Decoded, Decoder};
+use super::{Column, Decoded, Decoder};
 use block::{BLOCK_ROWS, Block, RowSet, rows_of};
 pub(crate) use members::Members;
 use shape::{Leaf, ShapeCache};
@@ -124,6 +123,8 @@ struct ScanState {
     leaves: Vec<Leaf>,
     /// A column lies inside another column's object, so the leaves do not determine a shape.
     overlap: bool,
+    allows_non_finite: bool,
+    saw_non_finite: bool,
     name: Vec<u8>,
     folded: String,
 }
@@ -147,6 +148,11 @@ impl JsonDecoder {
         self.names.members = members.clone();
         self
     }
+    /// Reads `NaN` and `Infinity` in a float column, and skips them in undeclared fields.
+    pub fn allowing_non_finite(mut self) -> JsonDecoder {
+        self.work.allows_non_finite = true;
+        self
+    }
     /// Passes each well-formed record that matches no cached shape to `observer`.
     pub fn on_new_shape(self, observer: ShapeObserver) -> JsonDecoder {
         JsonDecoder { on_new_shape: Some(observer), ..self }
@@ -162,6 +168,17 @@ impl JsonDecoder {
         let mut r = JsonDecoder::new(fields);
         r.shapes.disable();
         r
+    }
+
+    /// A field of the scanned record whose column cannot have the value's `NaN` or `Infinity`.
+    fn field_with_non_finite(&self, record: &[u8]) -> Option<&str> {
+        let mut found = self.fields.iter().zip(&self.scanned).filter(|(_, span)| !span.is_none());
+        let misfit = found.find(|(field, span)| {
+            let text = &record[span.start()..span.end as usize];
+            let is_float = field.ty == Type::Float && scan::non_finite(text).is_some();
+            !is_float && check(text).is_err()
+        });
+        misfit.map(|(field, _)| field.name.as_str())
     }
 
     /// Finds the fields' values in the records of a block, and reports the malformed ones.
@@ -183,11 +200,17 @@ impl JsonDecoder {
                 bad.push((row, format!("not a JSON object: {e}")));
                 continue;
             }
-            if let Some(observer) = &mut self.on_new_shape {
+            let is_json = !self.work.saw_non_finite;
+            if !is_json && let Some(name) = self.field_with_non_finite(bytes) {
+                bad.push((row, format!("field \"{name}\": only a float can be NaN or infinite")));
+                continue;
+            }
+
+            if is_json && let Some(observer) = &mut self.on_new_shape {
                 observer(bytes);
             }
             spans.iter_mut().zip(&self.scanned).for_each(|(field, span)| field[row] = *span);
-            if !block.oversized && self.shapes.learn(bytes, &self.work, &self.scanned) {
+            if is_json && !block.oversized && self.shapes.learn(bytes, &self.work, &self.scanned) {
                 pending = self.shapes.predict_new(block, pending, spans);
             }
         }
@@ -240,12 +263,14 @@ fn scan_record(
     work.leaves.clear();
     work.overlap = false;
     let mut scan = Scanner::new(bytes);
+    scan.allows_non_finite = work.allows_non_finite;
     scan.at = bytes.len() - super::strip_bom(bytes).len();
     scan.skip_whitespace();
     if scan.peek() != b'{' {
         return scan.error("a { was expected");
     }
     scan_object(&mut scan, names, work, out, 0)?;
+    work.saw_non_finite = scan.saw_non_finite;
     scan.end()
 }
 
