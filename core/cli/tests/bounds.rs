@@ -109,7 +109,7 @@ fn long_queries_have_flat_plans() {
         list(300, ",", |i| (i + 2).to_string())
     );
     let plan = f.sql(&format!("EXPLAIN {ids}")).unwrap();
-    assert!(plan.contains("IS NOT DISTINCT FROM true"), "{plan}");
+    assert!(plan.contains("FilterExec: wellhead_0(n@0)"), "{plan}");
     let between = " BETWEEN false AND true";
     let (short, unions) = (sum(20), list(100, " UNION ALL ", |i| format!("SELECT {i} AS c{i}")));
     for (query, want) in [
@@ -142,7 +142,7 @@ fn refusals_name_their_limit() {
             format!("1 FROM 't.csv' GROUP BY CUBE({})", list(13, ",", |i| format!("n + {i}"))),
             "4096 grouping sets",
         ),
-        (format!("CASE {} END", "WHEN n = 1 THEN 2 ".repeat(700)), "4000 tokens: join a lookup"),
+        (format!("1{}", " + 1".repeat(2000)), "4000 tokens: compute parts of it"),
         (format!("1{}", " UNION ALL SELECT 1".repeat(1100)), "4000 tokens: list rows with VALUES"),
         (format!("1, 2{}", " UNION ALL SELECT 1, 2".repeat(2001)), "at most 2000 UNION"),
     ] {

@@ -15,8 +15,8 @@ use wellhead_sql::plan::{ColumnId, arguments, conjunction, conjuncts, is_volatil
 use wellhead_sql::rules::is_movable;
 use wellhead_sql::typing::{Typed, join_keys};
 
-/// A filter's row estimate deduplicates an IN list in quadratic time, so a longer one is hidden.
-const ESTIMATED_VALUES_MAX: usize = 256;
+/// DataFusion plans IN and OR in quadratic time, so one with more operands is a function.
+const NATIVE_OPERANDS_MAX: usize = 256;
 /// The conjuncts that are evaluated again to guard one that can fail.
 const GUARDS_MAX: usize = 8;
 
@@ -40,11 +40,10 @@ impl Translator<'_> {
                 }
                 self.connective(self.as_join_key(part).as_ref().unwrap_or(part), 0)?
             };
-            let is_long = arguments(part, "in").is_some_and(|a| a.len() > ESTIMATED_VALUES_MAX);
             // DataFusion takes both sides of `a + b = a` for one column, and then misses an order.
             let is_circular =
                 matches!(sides, Some([a, b]) if !a.columns().is_disjoint(&b.columns()));
-            translated.push(if is_long || is_circular { format!("({sql} IS TRUE)") } else { sql });
+            translated.push(if is_circular { format!("({sql} IS TRUE)") } else { sql });
         }
         Ok(translated)
     }
@@ -55,7 +54,11 @@ impl Translator<'_> {
             Expr::Call { name, args }
                 if (name == "and" || name == "or") && depth < NATIVE_DEPTH_MAX =>
             {
-                let parts = flatten(name, args).into_iter().map(|e| self.connective(e, depth + 1));
+                let parts = flatten(name, args);
+                if parts.len() > NATIVE_OPERANDS_MAX {
+                    return self.condition(e, depth);
+                }
+                let parts = parts.into_iter().map(|e| self.connective(e, depth + 1));
                 Ok(balanced(&parts.collect::<Result<Vec<_>>>()?, name))
             }
             _ => self.condition(e, depth),
@@ -97,7 +100,7 @@ impl Translator<'_> {
                 let operands = self.comparable(args, false, depth)?;
                 operands.map(|v| format!("({} BETWEEN {} AND {})", v[0].sql, v[1].sql, v[2].sql))
             }
-            ("in", [e, _, ..]) if is_repeatable(e) => {
+            ("in", [e, _, ..]) if args.len() <= NATIVE_OPERANDS_MAX && is_repeatable(e) => {
                 let operands = self.comparable(args, false, depth)?;
                 operands.map(|v| format!("({} IN ({}))", v[0].sql, list(&v[1..])))
             }

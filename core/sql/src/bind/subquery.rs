@@ -87,6 +87,21 @@ impl Binder<'_> {
         if let Some(pg) = self.postgres().filter(|_| is_untyped) {
             list = pg.convert(list, &SqlType::List(Box::new(operand.ty.clone())))?;
         }
+        // IN searches a hash set. A short list keeps the plan that stored queries have.
+        if operator == "="
+            && let Some(pg) = self.postgres()
+            && let Some(mut values) = pg.elements(&list)?
+            && values.len() > self.limit(256, 16)
+        {
+            // One conversion of the whole list is faster than one of each element.
+            if operand.ty == SqlType::PgUuid && values[0].ty == SqlType::String {
+                let uuids = pg.convert(list, &SqlType::List(Box::new(SqlType::PgUuid)))?;
+                values = pg.elements(&uuids)?.unwrap_or(values);
+            }
+            values.insert(0, operand);
+            return self.call("in", values);
+        }
+
         let (list, ty) = list_of(list)
             .map_err(|_| Error::invalid_arg("ANY and ALL take a subquery or a list"))?;
         let body = self.call(operator, vec![operand, parameter(ELEMENT, ty.clone()).value])?;

@@ -8,13 +8,14 @@ use crate::expr::json_order;
 use crate::numeric;
 use crate::types::Type;
 use arrow_array::cast::AsArray;
-use arrow_array::types::Float64Type;
+use arrow_array::types::{Decimal128Type, Float64Type};
 use arrow_array::{Array, ArrayRef, BooleanArray};
-use arrow_buffer::BooleanBuffer;
+use arrow_buffer::{BooleanBuffer, NullBuffer};
 use arrow_ord::ord::{DynComparator, make_comparator};
 use arrow_schema::SortOptions;
 use hashbrown::HashSet;
 use std::cmp::Ordering;
+use std::hash::Hash;
 use std::sync::Arc;
 use wellhead_base::Result;
 
@@ -64,12 +65,16 @@ pub(super) fn comparator(a: &ArrayRef, b: &ArrayRef, ty: &Type) -> Result<DynCom
     let keys = |array: &ArrayRef| match ty {
         Type::Json => json_order::keys(array),
         Type::Float => {
-            let canonical = |x: f64| if x.is_nan() { f64::NAN } else { x + 0.0 };
             Arc::new(array.as_primitive::<Float64Type>().unary::<_, Float64Type>(canonical))
         }
         _ => numeric::trim_all(array, ty),
     };
     make_comparator(&keys(a), &keys(b), SortOptions::default()).map_err(arrow_error)
+}
+
+/// One form for both zeros, and one for all NaNs.
+fn canonical(x: f64) -> f64 {
+    if x.is_nan() { f64::NAN } else { x + 0.0 }
 }
 
 fn nested(op: CompareOp, ty: Type) -> Kernel {
@@ -204,15 +209,12 @@ fn is_in(args: &mut Args<'_>) -> Result<BoundCall> {
     let ty = args.unify(&all)?;
     let constants: Option<Vec<ArrayRef>> =
         args.list[1..].iter().map(|a| a.constant().cloned()).collect();
-    if let Some(list) = constants.filter(|l| {
-        l.len() > LINEAR_SEARCH_MAX
-            && matches!(ty, Type::Int | Type::Timestamp | Type::Micros { .. } | Type::String)
-    }) {
-        let has_null = list.iter().any(|a| a.is_null(0));
-        let list: Vec<Value> =
-            list.into_iter().filter(|a| a.is_valid(0)).map(Value::Scalar).collect();
+    if let Some(list) = constants
+        && list.len() > LINEAR_SEARCH_MAX
+        && let Some(search) = lookup(list, &ty)
+    {
         args.list.truncate(1);
-        return Ok(BoundCall::Kernel(Type::Bool, lookup(&list, &ty, has_null)));
+        return Ok(BoundCall::Kernel(Type::Bool, search));
     }
     let eq = kernel(CompareOp::Eq, &ty);
     Ok(BoundCall::Kernel(
@@ -232,30 +234,62 @@ fn is_in(args: &mut Args<'_>) -> Result<BoundCall> {
     ))
 }
 
-fn lookup(list: &[Value], ty: &Type, has_null: bool) -> Kernel {
-    let finish = move |bits: BooleanBuffer, args: &[Value]| -> Result<ArrayRef> {
-        let found = nulls(args);
-        // If the list contains a null, a miss is null instead of false.
-        let known = if has_null {
-            arrow_buffer::NullBuffer::union(found.as_ref(), Some(&bits.clone().into()))
-        } else {
-            found
-        };
-        Ok(Arc::new(BooleanArray::new(bits, known)))
-    };
-    if *ty == Type::String {
-        let set: HashSet<String, foldhash::fast::RandomState> =
-            list.iter().map(|v| StringArg::of(v).at(0).to_owned()).collect();
-        return Arc::new(move |args, rows| {
-            let a = StringArg::of(&args[0]);
-            finish(BooleanBuffer::collect_bool(rows, |i| set.contains(a.at(i))), args)
-        });
-    }
-    let set: HashSet<i64, foldhash::fast::RandomState> =
-        list.iter().map(|v| NumberArg::ints(v).get(0)).collect();
+/// None if the type has no hashed form.
+fn lookup(list: Vec<ArrayRef>, ty: &Type) -> Option<Kernel> {
+    let has_null = list.iter().any(|a| a.is_null(0));
+    let list = list.into_iter().filter(|a| a.is_valid(0)).map(Value::Scalar);
+
+    Some(match ty {
+        Type::Int | Type::Timestamp | Type::Micros { .. } => {
+            let set: Set<i64> = list.map(|v| NumberArg::ints(&v).get(0)).collect();
+            search(has_null, move |values, rows| {
+                let a = NumberArg::ints(values);
+                BooleanBuffer::collect_bool(rows, |i| set.contains(&a.get(i)))
+            })
+        }
+        Type::String => {
+            let set: Set<String> = list.map(|v| StringArg::of(&v).at(0).to_owned()).collect();
+            search(has_null, move |values, rows| {
+                let a = StringArg::of(values);
+                BooleanBuffer::collect_bool(rows, |i| set.contains(a.at(i)))
+            })
+        }
+        Type::Float => search_by(list, has_null, |a, i| {
+            canonical(a.as_primitive::<Float64Type>().value(i)).to_bits()
+        }),
+        Type::Decimal { .. } => {
+            search_by(list, has_null, |a, i| a.as_primitive::<Decimal128Type>().value(i))
+        }
+        Type::Bytes => search_by(list, has_null, |a, i| a.as_binary::<i32>().value(i).to_vec()),
+        _ => return None,
+    })
+}
+
+type Set<T> = HashSet<T, foldhash::fast::RandomState>;
+
+fn search_by<K: Eq + Hash + Send + Sync + 'static>(
+    list: impl Iterator<Item = Value>,
+    has_null: bool,
+    key: fn(&ArrayRef, usize) -> K,
+) -> Kernel {
+    let set: Set<K> = list.map(|v| key(v.array(), 0)).collect();
+    search(has_null, move |values, rows| {
+        BooleanBuffer::collect_bool(rows, |i| set.contains(&key(values.array(), values.index(i))))
+    })
+}
+
+/// If the list has a null, a miss is null instead of false.
+fn search(
+    has_null: bool,
+    find: impl Fn(&Value, usize) -> BooleanBuffer + Send + Sync + 'static,
+) -> Kernel {
     Arc::new(move |args, rows| {
-        let a = NumberArg::ints(&args[0]);
-        finish(BooleanBuffer::collect_bool(rows, |i| set.contains(&a.get(i))), args)
+        let found = find(&args[0], rows);
+        let mut known = nulls(args);
+        if has_null {
+            known = NullBuffer::union(known.as_ref(), Some(&found.clone().into()));
+        }
+        Ok(Arc::new(BooleanArray::new(found, known)))
     })
 }
 

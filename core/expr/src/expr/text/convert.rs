@@ -157,7 +157,7 @@ impl<'a> ExprConverter<'a> {
                 let operand = operand.as_deref().map(&sub).transpose()?;
                 let mut copied = 0;
                 operand.iter().for_each(|x| x.walk(&mut |_| copied += conditions.len()));
-                if copied > CASE_NODES_MAX {
+                if copied > CASE_NODES_MAX + conditions.len() {
                     return Err(self
                         .error_at(
                             e,
@@ -405,17 +405,17 @@ impl<'a> ExprConverter<'a> {
         if !matches!(op, B::And | B::Or | B::StringConcat) {
             return Ok(call(name, [sub(left)?, sub(right)?]));
         }
-        let mut parts = vec![right];
-        let mut rest = left;
-        while let ast::Expr::BinaryOp { left, op: o, right } = rest {
-            if o != op {
-                break;
+        let mut parts = Vec::new();
+        let mut pending = vec![right, left];
+        while let Some(part) = pending.pop() {
+            match part {
+                ast::Expr::BinaryOp { left, op: o, right } if o == op => {
+                    pending.extend([&**right, &**left]);
+                }
+                operand => parts.push(sub(operand)?),
             }
-            parts.push(right);
-            rest = left;
         }
-        parts.push(rest);
-        Ok(call(name, parts.into_iter().rev().map(sub).collect::<Result<Vec<_>>>()?))
+        Ok(call(name, parts))
     }
 
     /// Converts `a.b.c[0]`: a column followed by a path.

@@ -3,7 +3,7 @@
 //! It is sqlparser's generic grammar, so that a clause of another database parses and can be
 //! refused by name. It reserves fewer words, since `user`, `offset` and `end` are common columns.
 
-use super::postgres;
+use super::{depth, postgres};
 use sqlparser::ast::Expr;
 use sqlparser::dialect::{Dialect, GenericDialect, PostgreSqlDialect, Precedence};
 use sqlparser::keywords::{Keyword as K, RESERVED_FOR_COLUMN_ALIAS, RESERVED_FOR_TABLE_ALIAS};
@@ -151,7 +151,7 @@ impl Dialect for PostgresSql {
     shared!();
 
     fn parse_prefix(&self, p: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
-        postgres::prefix(p).or_else(|| Sql.parse_prefix(p))
+        depth::disjunction(p).or_else(|| postgres::prefix(p)).or_else(|| Sql.parse_prefix(p))
     }
     fn parse_infix(
         &self,

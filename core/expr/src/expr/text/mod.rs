@@ -5,6 +5,7 @@
 //! `a.b` and `a['b']` access nested values.
 
 mod convert;
+mod depth;
 mod dialect;
 pub mod nested_type;
 mod postgres;
@@ -14,6 +15,7 @@ mod tokens;
 mod unicode;
 
 pub use convert::{ExprConverter, ParsedExpr, like_pattern, type_of};
+pub use depth::TOKENS_MAX;
 pub use dialect::{Sql, grammar};
 pub use source::SourceText;
 pub use tokens::valid_tokens;
@@ -25,10 +27,6 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 use wellhead_base::{Error, Result};
 
-/// The maximum length of an expression. The AST of `a + b + c` is as deep as it is long, and is
-/// dropped recursively. Comma-separated items count separately, so lists and INSERT rows are
-/// unlimited.
-pub const TOKENS_MAX: usize = 4000;
 /// Set operations nest like operators, and the commas of their select lists do not end the chain.
 const SET_OPERATORS_MAX: usize = 2000;
 const SET_OPERATORS: &[Keyword] =
@@ -54,7 +52,8 @@ pub fn parser_of_tokens(
     is_postgres: bool,
 ) -> Result<Parser<'static>> {
     let source = SourceText(text);
-    if let Some(at) = too_deep(&tokens) {
+    let tokens = if is_postgres { depth::mark_disjunctions(tokens) } else { tokens };
+    if let Some(at) = depth::too_deep(&tokens) {
         let advice = shortening_advice(&tokens[at.saturating_sub(TOKENS_MAX)..at]);
         let why = format!(
             "an expression or a chain of queries has at most {TOKENS_MAX} tokens: {advice}"
@@ -91,61 +90,11 @@ fn shortening_advice(tokens: &[TokenWithSpan]) -> &'static str {
     let repeats = |any_of| keywords(tokens, any_of).count() > 20;
     if repeats(SET_OPERATORS) {
         UNION_ADVICE
-    } else if repeats(&[Keyword::WHEN]) {
-        "join a lookup table instead of a long CASE"
     } else if repeats(&[Keyword::OR]) {
         "write x IN (...) instead of x = 1 OR x = 2 OR ..."
     } else {
         "compute parts of it in an earlier query"
     }
-}
-
-/// The index of the token at which a tree might become deeper than `TOKENS_MAX`.
-fn too_deep(tokens: &[TokenWithSpan]) -> Option<usize> {
-    /// The counts for one level of brackets.
-    #[derive(Default)]
-    struct Level {
-        /// Since the last comma.
-        tokens: usize,
-        /// The deepest bracket since the last comma.
-        within: usize,
-        /// The deepest item before the last comma.
-        before: usize,
-    }
-
-    impl Level {
-        fn depth(&self) -> usize {
-            self.before.max(self.tokens + self.within)
-        }
-    }
-
-    let mut open: Vec<Level> = Vec::new();
-    let mut at = Level::default();
-    for (index, t) in tokens.iter().enumerate() {
-        match t.token {
-            Token::Whitespace(_) => continue,
-            Token::SemiColon => {
-                open.clear();
-                at = Level::default();
-            }
-            Token::Comma => at = Level { before: at.depth(), ..Level::default() },
-            Token::LParen | Token::LBracket | Token::LBrace => {
-                at.tokens += 1;
-                open.push(std::mem::take(&mut at));
-            }
-            Token::RParen | Token::RBracket | Token::RBrace => {
-                let depth = at.depth();
-                at = open.pop().unwrap_or_default();
-                at.within = at.within.max(depth);
-            }
-            _ => at.tokens += 1,
-        }
-
-        if at.tokens + at.within > TOKENS_MAX {
-            return Some(index);
-        }
-    }
-    None
 }
 
 impl Expr {

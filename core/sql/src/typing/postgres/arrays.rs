@@ -1,14 +1,22 @@
 //! Arrays, which count from 1 and have one dimension.
 
 use super::super::literals::int;
-use super::super::{Typed, physical};
+use super::super::{Typed, literal, physical};
 use super::coercion::is_untyped;
 use super::functions::Definition;
 use super::functions::Parameter::{Any, Array, Int, Text};
-use super::{constant_int, each, kernel, list_of, mismatch};
+use super::{constant_int, each, kernel, list_of, mismatch, null};
 use crate::Postgres;
+use crate::plan::{arguments, is_volatile};
+use arrow_array::Array as _;
+use arrow_array::ArrayRef;
+use arrow_array::cast::AsArray;
+use arrow_array::types::Int64Type;
 use wellhead_base::{Error, Result, SqlState};
-use wellhead_expr::expr::{Expr, call, lit};
+use wellhead_expr::Schema;
+use wellhead_expr::chunk::Chunk;
+use wellhead_expr::expr::{Bound, Expr, call, lit};
+use wellhead_expr::failures::FailureScope;
 use wellhead_expr::logical::SqlType;
 
 pub(super) const DEFINITIONS: &[Definition] = &[
@@ -128,6 +136,24 @@ fn join(pg: &Postgres, mut args: Vec<Typed>) -> Result<Typed> {
     physical::call("array_to_string", args)
 }
 
+/// The value of a constant list, also behind the lambdas of its casts, which are never folded.
+fn constant_list(list: &Expr) -> Option<ArrayRef> {
+    let mut source = list;
+    while let Some([inner, _]) = arguments(source, "array_transform") {
+        source = inner;
+    }
+    // A long text is not folded either, since its array is larger.
+    if let Some([text]) = arguments(source, "_pg_array") {
+        source = text;
+    }
+    if !physical::is_constant(source) || !list.columns().is_empty() || is_volatile(list) {
+        return None;
+    }
+
+    let schema = Schema::new(Vec::new(), 0).ok()?;
+    Bound::new(list, &schema).ok()?.eval(&Chunk::new(schema, Vec::new(), vec![0])).ok()
+}
+
 impl Postgres {
     /// `a || b`, of texts, arrays, JSON or bytes.
     pub(super) fn concatenate(&self, a: Typed, b: Typed) -> Result<Typed> {
@@ -153,6 +179,37 @@ impl Postgres {
         self.call(function, vec![a, b])
     }
 
+    /// The elements of a constant array. None for any other value, for nested elements, and if one
+    /// fails, which the statement's run must report.
+    pub fn elements(&self, list: &Typed) -> Result<Option<Vec<Typed>>> {
+        let SqlType::List(of) = &list.ty else { return Ok(None) };
+        if of.physical().is_nested() || matches!(**of, SqlType::Json | SqlType::Null) {
+            return Ok(None);
+        }
+        let is_plain = of.is_integer() || matches!(**of, SqlType::String | SqlType::PgUuid);
+        let list = if is_plain { list.clone() } else { each(list.clone(), &|e| self.text(e))? };
+        let failures = FailureScope::enter();
+        let Some(values) = constant_list(&list.expr) else { return Ok(None) };
+        if values.is_null(0) || !failures.take().is_empty() {
+            return Ok(None);
+        }
+
+        let values = values.as_list::<i32>().value(0);
+        let element = |at: usize| {
+            let value = match values.as_primitive_opt::<Int64Type>() {
+                _ if values.is_null(at) => return Ok(null(of)),
+                Some(ints) => lit(ints.value(at)),
+                None => lit(values.as_string::<i32>().value(at)),
+            };
+            if is_plain {
+                Ok(Typed::new(value, (**of).clone()))
+            } else {
+                self.convert(Typed::new(value, SqlType::String), of)
+            }
+        };
+        (0..values.len()).map(element).collect::<Result<_>>().map(Some)
+    }
+
     /// `value[index]`.
     pub fn subscript(&self, value: Typed, index: Typed) -> Result<Typed> {
         match (&value.ty, index.text()) {
@@ -167,7 +224,7 @@ impl Postgres {
             }
             (SqlType::Struct(_), Some(member)) => {
                 let path = format!("$[\"{}\"]", member.replace('"', "\"\""));
-                physical::call("json_get", vec![value, super::super::literal(path.into())])
+                physical::call("json_get", vec![value, literal(path.into())])
             }
             (SqlType::Map(..), _) => physical::call("list_get", vec![value, index]),
             _ => Err(mismatch(&value, "an array")),
