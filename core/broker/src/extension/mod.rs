@@ -10,7 +10,7 @@ pub use crate::node::extension::{Caller, FirstUnread, Identity, Metric};
 pub use host::{AclState, Host};
 pub use impersonation::ClientAccess;
 pub use wellhead_auth::acl::{CLUSTER, Kind, Operation};
-pub use wellhead_state::image::CATALOG_TOPIC;
+pub use wellhead_state::image::{CATALOG_TOPIC, is_internal};
 
 use crate::node::Node;
 use crate::node::extension::{ExtensionHandle, Hooks, no_extension};

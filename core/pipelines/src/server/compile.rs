@@ -3,6 +3,7 @@
 
 mod insert;
 mod pipeline;
+mod topic_names;
 
 use super::adoption::{self, Candidate};
 use super::instance::load_plan;
@@ -106,6 +107,7 @@ impl Compiler<'_> {
         };
         name.clone_from(&object.name);
         self.inline_files(with)?;
+        topic_names::choose(self.session, name, with)?;
         let mut job_option = |name| if has_query { take(with, name) } else { None };
         let (memory, dead_letters) = (job_option("memory"), job_option("dead_letter_topic"));
         object.edit.backfill = parse_backfill(job_option("backfill"))?;

@@ -140,6 +140,7 @@ impl Compiler<'_> {
             ));
         }
         *name = self.new_object(stored.map_or(name, |old| &old.name))?.name;
+        super::topic_names::choose(self.session, name, with)?;
         Ok(name.clone())
     }
 
