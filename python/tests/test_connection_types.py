@@ -1,0 +1,218 @@
+"""Types and names at a connection's borders: other producers' records, formats, sinks and topics."""
+
+import json
+import math
+import uuid
+from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+import pytest
+from test_streams_app import until
+
+import wellhead
+from wellhead import dbapi
+from wellhead.schema_registry import Schema, SchemaRegistryClient
+
+MOMENT = datetime(2024, 3, 5, 10, 0, 0, 123456, UTC)
+TIMES_PROTO = """syntax = "proto3";
+import "google/protobuf/timestamp.proto";
+message Times { google.protobuf.Timestamp at = 1; google.protobuf.Timestamp wall = 2; }"""
+
+
+@pytest.fixture(scope="module")
+def lake(tmp_path_factory):
+    return tmp_path_factory.mktemp("lake")
+
+
+@pytest.fixture(scope="module")
+def broker(tmp_path_factory, lake):
+    config = {"wellhead.connection.lake.url": lake.as_uri(), "registry.listeners": "127.0.0.1:0"}
+    with wellhead.Broker(tmp_path_factory.mktemp("data"), "127.0.0.1:0", config=config) as broker:
+        yield broker
+
+
+@pytest.fixture
+def address(broker):
+    return broker.listen
+
+
+@pytest.fixture
+def db(address):
+    with wellhead.connect(address) as connection:
+        yield connection
+
+
+def rows(db, query, parameters=None):
+    return db.execute(query, parameters).fetchall()
+
+
+def produce(address, topic, *records):
+    with wellhead.Producer({"bootstrap.servers": address}) as producer:
+        for record in records:
+            producer.produce(topic, json.dumps(record))
+        assert producer.flush(30) == 0
+
+
+def topics(db):
+    return {name for name, _ in db.execute("SHOW TOPICS")}
+
+
+def test_a_record_may_have_what_python_writes_for_floats(db, address):
+    db.execute("CREATE TABLE floats (id int, price numeric(10,2), x float8, tags jsonb)")
+    produce(
+        address,
+        "floats",
+        {"id": 1, "price": 3 * 1.1, "x": math.inf, "undeclared": [math.nan, {"a": -math.inf}]},
+        {"id": 2, "price": -0.005, "x": math.nan, "tags": "NaN"},
+        {"id": 3, "price": 1e-7, "x": -math.inf},
+    )
+    assert rows(db, "SELECT price::text, x::text, tags FROM floats ORDER BY id") == [
+        ("3.30", "Infinity", None),
+        ("-0.01", "NaN", "NaN"),
+        ("0.00", "-Infinity", None),
+    ]
+
+    produce(address, "floats", {"id": -math.inf}, {"tags": [math.nan]}, {"price": 99999999.999})
+    with pytest.warns(dbapi.Warning, match="only a float can be NaN or infinite"):
+        assert rows(db, "SELECT count(id), count(tags), count(price) FROM floats") == [(3, 1, 3)]
+
+
+def test_a_float_aggregate_forgets_a_deleted_row(db):
+    db.execute("""
+        CREATE TABLE readings (id int PRIMARY KEY, x float8);
+        CREATE MATERIALIZED VIEW spread AS SELECT sum(x), avg(x), stddev(x) FROM readings;
+        INSERT INTO readings VALUES (1, 1), (2, 2), (3, 3), (4, 1e100);
+        SELECT * FROM spread;
+        DELETE FROM readings WHERE id = 4""")
+    assert rows(db, "SELECT * FROM spread") == [(6.0, 2.0, 1.0)]
+
+
+def test_a_view_groups_equal_numerics_and_keeps_their_digits(db):
+    db.execute("""
+        CREATE TABLE amounts (id int PRIMARY KEY, k numeric, v numeric);
+        CREATE MATERIALIZED VIEW amount_sums AS SELECT k, sum(v) AS v FROM amounts GROUP BY k;
+        INSERT INTO amounts VALUES (1, 1.0, 0.10), (2, 1.00, 0.00000000000000000001)""")
+    assert rows(db, "SELECT k, v FROM amount_sums") == [(1, Decimal("0.10000000000000000001"))]
+
+
+def test_a_key_keeps_its_byte_order_mark(db):
+    db.execute("CREATE TABLE words (word text)")
+    db.execute("CREATE MATERIALIZED VIEW counted AS SELECT word, count(*) FROM words GROUP BY 1")
+    db.execute("INSERT INTO words VALUES (?), ('a')", ["\ufeffa"])
+    assert sorted(rows(db, "SELECT * FROM counted")) == [("a", 1), ("\ufeffa", 1)]
+
+
+@pytest.mark.parametrize("format_", ["json", "csv", "avro", "protobuf"])
+def test_each_format_keeps_microseconds(db, broker, format_):
+    name = f"times_{format_}"
+    if format_ == "protobuf":
+        registry = SchemaRegistryClient({"url": broker.registry_url})
+        registry.register_schema(f"{name}_copy-value", Schema(TIMES_PROTO, "PROTOBUF"))
+    db.execute(f"CREATE TABLE {name} (at timestamptz, wall timestamp)")
+    db.execute(f"INSERT INTO {name} VALUES (?, ?)", [MOMENT, MOMENT.replace(tzinfo=None)])
+    db.execute(f"CREATE STREAM {name}_copy WITH (format = '{format_}') AS SELECT * FROM {name}")
+    assert rows(db, f"SELECT * FROM {name}_copy") == [(MOMENT, MOMENT.replace(tzinfo=None))]
+
+
+def test_a_parquet_sink_has_the_declared_types(db, lake):
+    db.execute("""
+        CREATE TABLE archived (n integer, at timestamptz, wall timestamp, day date);
+        CREATE SINK archive FROM archived WITH (connection = 'lake', commit_interval = '100 ms')""")
+    row = [1, MOMENT, MOMENT.replace(tzinfo=None), MOMENT.date()]
+    db.execute("INSERT INTO archived VALUES (?, ?, ?, ?)", row)
+
+    until(lambda: list(lake.glob("archived/*.parquet")))
+    table = pq.read_table(next(lake.glob("archived/*.parquet")), columns=["n", "at", "wall", "day"])
+    assert list(table.to_pylist()[0].values()) == row
+    assert table.schema.types[0] == pa.int32()
+
+
+NAMES = ["aufträge", "订单", '"Order Details"', "eu_sales", "__migrations", f'"{"é" * 100}"']
+
+
+def test_any_identifier_names_a_table(db):
+    db.execute('CREATE TABLE "eu.sales" (n integer)')
+    before = topics(db)
+    for n, name in enumerate(NAMES):
+        create = f"CREATE OR REPLACE TABLE {name} (n integer PRIMARY KEY)"
+        db.execute(f"{create}; INSERT INTO {name} VALUES ({n}); {create}")
+        db.execute(f"ALTER TABLE {name} ADD COLUMN note text; UPDATE {name} SET note = 'a'")
+    for n, name in enumerate(NAMES):
+        assert rows(db, f"SELECT * FROM {name} WHERE n >= 0") == [(n, "a")]
+
+    # The topic of a stored table must never change.
+    assert "Order-Details-7631fc555b6cd335" in topics(db)
+    for name in NAMES:
+        db.execute(f"DROP TABLE {name}")
+    until(lambda: topics(db) <= before)
+
+
+def test_any_identifier_names_a_view(db):
+    db.execute("""
+        CREATE TABLE "größen" (n integer);
+        CREATE VIEW "große größen" AS SELECT n FROM "größen" WHERE n > 1;
+        CREATE MATERIALIZED VIEW "a b" AS SELECT sum(n) AS n FROM "große größen";
+        CREATE PIPELINE odd AS BEGIN
+          CREATE MATERIALIZED VIEW "a+b" AS SELECT max(n) AS n FROM "größen";
+        END;
+        INSERT INTO "größen" VALUES (1), (2), (3)""")
+    assert rows(db, 'SELECT x.n, y.n FROM "a b" x, "a+b" y') == [(5, 3)]
+
+    with pytest.raises(dbapi.NotSupportedError, match='would read "a/b" as a file'):
+        db.execute('CREATE TABLE "a/b" (n integer)')
+
+
+@pytest.mark.parametrize(
+    ("ty", "value"),
+    [
+        ("integer", int),
+        ("text", str),
+        ("uuid", lambda n: uuid.UUID(int=n)),
+        ("float8", lambda n: n / 3),
+        ("numeric", lambda n: Decimal(n) / 4),
+        ("numeric(10,2)", lambda n: Decimal(n) / 4),
+        ("date", lambda n: date(2020, 1, 1) + timedelta(days=n)),
+        ("timestamptz", lambda n: MOMENT + timedelta(microseconds=n)),
+        ("bytea", lambda n: n.to_bytes(2)),
+    ],
+)
+def test_a_long_list_has_the_meaning_of_a_short_one(db, ty, value):
+    db.execute(f"DROP TABLE IF EXISTS listed; CREATE TABLE listed (id int, v {ty})")
+    db.executemany("INSERT INTO listed VALUES (?, ?)", [(1, value(6)), (2, value(7)), (3, None)])
+    even = [value(n) for n in range(0, 600, 2)]
+
+    query = "SELECT v = ANY($1), v <> ALL($1) FROM listed ORDER BY id"
+    assert rows(db, query, [even]) == [(True, False), (False, True), (None, None)]
+    assert rows(db, query, [[*even, None]]) == [(True, False), (None, None), (None, None)]
+
+
+@pytest.mark.parametrize(
+    ("test", "valid"), [("$2::uuid = ANY($1)", str(uuid.UUID(int=1))), ("$2 = ANY($1::int[])", "2")]
+)
+def test_an_invalid_element_of_a_long_list_is_an_error(db, test, valid):
+    with pytest.raises(dbapi.DataError, match="nonsense"):
+        db.execute(f"SELECT {test}", [[valid] * 100 + ["nonsense"], valid])
+
+
+def test_the_text_of_a_long_list_is_not_copied_for_each_row(db):
+    """PostgreSQL's drivers send a list as text."""
+    query = "SELECT count(*) FROM generate_series(1, 9000) g(i) WHERE i = ANY(?::bigint[])"
+    even = "{" + ",".join(map(str, range(0, 20_000, 2))) + "}"
+    assert rows(db, query, [even]) == [(4500,)]
+
+
+def test_lists_branches_and_alternatives_may_be_many(db):
+    db.execute("CREATE TABLE stock (id integer PRIMARY KEY, n integer)")
+    db.execute("INSERT INTO stock SELECT i, 0 FROM generate_series(1, 100) g(i)")
+    ids = range(51, 2051)
+
+    branches = " ".join(f"WHEN stock.id = {i} THEN {i}" for i in ids)
+    either = " OR ".join(f"(id = {i} AND n = 0)" for i in ids)
+    update = f"UPDATE stock SET n = (CASE {branches} END)::integer WHERE {either}"
+    assert db.execute(update).rowcount == 50
+
+    pairs = ", ".join(f"({i}, {i})" for i in ids)
+    assert rows(db, f"SELECT count(*) FROM stock WHERE (id, n) IN ({pairs})") == [(50,)]
+    assert rows(db, "SELECT count(*) FROM stock WHERE n = ANY(?)", [list(ids)]) == [(50,)]
