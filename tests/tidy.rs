@@ -95,10 +95,41 @@ const ARROWS: &[(&str, &[&str])] = &[
         ],
     ),
     ("core/files", &["sys", "base", "expr", "formats"]),
-    ("core/query", &["sys", "base", "client", "expr", "sql", "streams", "files"]),
-    ("core/datafusion", &["base", "client", "streams", "files", "query", "session"]),
+    (
+        "core/query",
+        &[
+            "sys",
+            "base",
+            "client",
+            "expr",
+            "sql",
+            "streams",
+            "files",
+            "formats",
+            "streams-plan",
+            "streams-engine",
+            "streams-sql",
+        ],
+    ),
+    (
+        "core/datafusion",
+        &["base", "client", "files", "query", "session", "expr", "streams-plan", "streams-sql"],
+    ),
     ("core/sinks", &["base", "client", "net", "bucket", "expr", "formats"]),
-    ("core/session", &["base", "client", "expr", "sql", "streams", "streams-sql"]),
+    (
+        "core/session",
+        &[
+            "base",
+            "client",
+            "expr",
+            "sql",
+            "streams",
+            "streams-sql",
+            "formats",
+            "streams-plan",
+            "streams-engine",
+        ],
+    ),
     (
         "core/pipelines",
         &[
@@ -112,6 +143,10 @@ const ARROWS: &[(&str, &[&str])] = &[
             "streams",
             "sql",
             "streams-sql",
+            "expr",
+            "formats",
+            "streams-plan",
+            "streams-engine",
         ],
     ),
     (
@@ -127,6 +162,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "query",
             "session",
             "streams-sql",
+            "formats",
         ],
     ),
     (
@@ -384,6 +420,7 @@ const UNSAFE_BLOCKS: &[(&str, usize)] = &[
     ("ffi/src/admin.rs", 4),
     ("ffi/src/boundary.rs", 7),
     ("ffi/src/broker.rs", 4),
+    ("ffi/src/connection.rs", 5),
     ("ffi/src/consumer.rs", 14),
     ("ffi/src/driver.rs", 10),
     ("ffi/src/event_store.rs", 8),
@@ -515,6 +552,27 @@ fn system_offences(path: &str, text: &str) -> Vec<String> {
         Some(format!("{path}:{}: {word} belongs in core/sys", i + 1))
     };
     code.lines().enumerate().filter_map(offence).collect()
+}
+
+/// The crates of SQL, which name each type by the crate that owns it.
+const SQL_CRATES: [&str; 5] = ["console", "datafusion", "pipelines", "query", "session"];
+
+/// Only `sql` and `expr` tokenize SQL, and the SQL crates take only the runtime from `streams`.
+fn import_offences(path: &str, text: &str) -> Vec<String> {
+    let is_in = |name: &&str| path.starts_with(&format!("core/{name}/src/"));
+    let offence = |(i, line): (usize, &str)| {
+        let why = if line.contains("sqlparser::tokenizer") && !["sql", "expr"].iter().any(is_in) {
+            "only core/sql and core/expr tokenize SQL"
+        } else if line.replace("wellhead_streams::run", "").contains("wellhead_streams::")
+            && SQL_CRATES.iter().any(is_in)
+        {
+            "import the name from the crate that defines it"
+        } else {
+            return None;
+        };
+        Some(format!("{path}:{}: {why}", i + 1))
+    };
+    text.lines().enumerate().filter_map(offence).collect()
 }
 
 const LINES_MAX: usize = 1_000;
@@ -655,6 +713,11 @@ fn system_calls_stay_in_sys() {
 }
 
 #[test]
+fn names_come_from_their_owners() {
+    check(import_offences, &["core", "ffi", "python"]);
+}
+
+#[test]
 fn files_stay_readable() {
     check(length_offences, ALL);
 }
@@ -746,6 +809,10 @@ fn test_features_reach_no_other_build() {
 
 #[test]
 fn rules_can_fail() {
+    let imports = "use sqlparser::tokenizer::Token;\nuse wellhead_streams::Chunk;\n\
+                   use wellhead_streams::run::App;";
+    assert_eq!(import_offences("core/session/src/lib.rs", imports).len(), 2);
+    assert_eq!(import_offences("core/sql/src/lib.rs", imports).len(), 0);
     assert_eq!(
         feature_offences(
             "core/cli/Cargo.toml",

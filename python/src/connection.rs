@@ -142,13 +142,17 @@ impl Connection {
         let repeated = py.detach(|| {
             let connection = self.0.get().connection.try_lock().ok()?;
             let timeout = self.0.get().timeout.min(UNINTERRUPTED_MAX);
-            connection.repeat_lookup(&script, &parameters(&params).ok()?, timeout)
+            connection.try_lookup(
+                connection.prepared_before(&script)?,
+                &parameters(&params).ok()?,
+                timeout,
+            )
         });
         if let Some(output) = repeated {
             return executed(output).map_err(|e| raise(&e));
         }
         self.run(py, move |connection, keep_waiting| {
-            executed(connection.execute(&script, &parameters(&params)?, keep_waiting)?)
+            executed(connection.run(&script, &parameters(&params)?, keep_waiting)?)
         })
     }
 
@@ -161,12 +165,15 @@ impl Connection {
         self.run(py, move |connection, keep_waiting| {
             let sets = sets.iter().map(|json| parameters(json));
             let sets = sets.collect::<Result<Vec<Parameters>>>()?;
+            let insert = connection.prepare(&insert)?;
             executed(connection.execute_many(&insert, &sets, keep_waiting)?)
         })
     }
 
     fn stream(&self, py: Python<'_>, query: String, params: String) -> PyResult<RowStream> {
-        self.run(py, move |c, _| RowStream::start(c.duplicate(), query, parameters(&params)?))
+        self.run(py, move |c, _| {
+            RowStream::start(c.duplicate(), c.prepare(&query)?, parameters(&params)?)
+        })
     }
 
     /// None, and runs nothing, unless the script ends with a query with EMIT.
@@ -177,6 +184,7 @@ impl Connection {
         params: String,
     ) -> PyResult<Option<push_query::PushQuery>> {
         self.run(py, move |connection, keep_waiting| {
+            let script = connection.prepare(&script)?;
             let query = connection.follow(&script, &parameters(&params)?, keep_waiting)?;
             Ok(query.map(push_query::PushQuery::new))
         })

@@ -9,7 +9,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use wellhead_base::{Code, Error, Result};
-use wellhead_session::{Connection, Parameters};
+use wellhead_session::{Connection, Parameters, Prepared};
 
 /// Dropping it ends the query.
 #[pyclass(name = "_RowStream", module = "wellhead._wellhead", frozen)]
@@ -29,7 +29,11 @@ impl Drop for Running {
 }
 
 impl RowStream {
-    pub fn start(mut connection: Connection, query: String, values: Parameters) -> Result<Self> {
+    pub fn start(
+        mut connection: Connection,
+        query: Arc<Prepared>,
+        values: Parameters,
+    ) -> Result<Self> {
         let ((sender, parts), is_closed) = (sync_channel(1), Arc::new(AtomicBool::new(false)));
         let closed = is_closed.clone();
         let work = move || {

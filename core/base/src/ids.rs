@@ -1,7 +1,17 @@
-//! Topic ids and topic name validation.
+//! Topic ids, topic name validation, and the names that Wellhead keeps for itself.
 
 use data_encoding::BASE64URL_NOPAD;
 use std::fmt;
+
+/// Begins the groups, transactional ids and internal topics of stored queries.
+pub const QUERY_PREFIX: &str = "wellhead-query-";
+/// Begins the groups and transactional ids of `wellhead load`.
+pub const LOAD_PREFIX: &str = "wellhead-load-";
+
+/// The `application.id` of the stored query with this id in the catalog.
+pub fn query_application(id: u64) -> String {
+    format!("{QUERY_PREFIX}{id:016x}")
+}
 
 /// A topic id (KIP-516): a random UUID that distinguishes a recreated topic from its predecessor.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]

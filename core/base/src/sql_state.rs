@@ -72,6 +72,7 @@ sql_states! {
     SyntaxErrorOrAccessRuleViolation = "42000",
     InsufficientPrivilege = "42501",
     SyntaxError = "42601",
+    InvalidName = "42602",
     DuplicateColumn = "42701",
     AmbiguousColumn = "42702",
     UndefinedColumn = "42703",

@@ -1,7 +1,7 @@
 //! Prepares the lines of CSV downloads for spreadsheets.
 
 use serde::Deserialize;
-use wellhead_query::formulas;
+use wellhead_query::csv_line;
 
 /// A spreadsheet's locale decides at which of these it splits a line.
 const SEPARATORS: &[u8] = b",;\t";
@@ -40,5 +40,5 @@ pub fn escape(line: &[u8], delimiter: Delimiter) -> Vec<u8> {
         quoted.push(separator);
     }
     quoted.pop();
-    formulas::escape(&quoted, delimiter.as_char())
+    csv_line::escape_formulas(&quoted, delimiter.as_char())
 }

@@ -9,8 +9,9 @@ use subtle::ConstantTimeEq;
 use wellhead_base::lock::Mutex;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{Admin, Consumer};
+use wellhead_formats::registry;
+use wellhead_formats::registry::ScopedRegistry;
 use wellhead_session::Namespace;
-use wellhead_streams::registry::{self, ScopedRegistry};
 
 /// The timeout of each request that reads from the cluster.
 pub const TIMEOUT: Duration = Duration::from_secs(10);

@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
+use wellhead_expr::Schema;
 use wellhead_query::cache::ScanCache;
 use wellhead_query::export::ResultSink;
 use wellhead_query::input::InputSource;
@@ -27,10 +28,8 @@ use wellhead_query::output::SqlType;
 use wellhead_query::scan::Cluster;
 use wellhead_query::warnings::QueryWarnings;
 use wellhead_query::{Program, Request};
-use wellhead_streams::Schema;
-use wellhead_streams::sql::memory::MemoryLimit;
-use wellhead_streams::sql::memory::rlimit_bytes;
-use wellhead_streams::sql::{Catalog, OneOffQuery};
+use wellhead_streams_sql::memory::{MemoryLimit, rlimit_bytes};
+use wellhead_streams_sql::{Catalog, OneOffQuery};
 
 /// The stack of a thread that plans: virtual memory, of which a plain query touches little. An
 /// unoptimized parser takes over 200 KB for each level of the generated SQL.

@@ -3,8 +3,8 @@
 use datafusion::common::DataFusionError;
 use wellhead_base::Error;
 use wellhead_query::executor::execution_error;
-use wellhead_streams::sql::OneOffQuery;
-use wellhead_streams::sql::memory::MemoryLimit;
+use wellhead_streams_sql::OneOffQuery;
+use wellhead_streams_sql::memory::MemoryLimit;
 
 /// Wraps an error; [`user_error`] unwraps it.
 pub fn external(e: Error) -> DataFusionError {

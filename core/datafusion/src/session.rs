@@ -1,14 +1,14 @@
 //! Adapts the built-in DataFusion to the interface of SQL sessions.
 
+use arrow_array::ArrayRef;
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
+use wellhead_expr::Schema;
 use wellhead_query::cache::ScanCache;
 use wellhead_query::output::SqlType;
 use wellhead_session::{Engine, EngineOptions, Notice, ResultStream};
-use wellhead_streams::Schema;
-use wellhead_streams::array::ArrayRef;
-use wellhead_streams::sql::memory::MemoryLimit;
-use wellhead_streams::sql::{Catalog, OneOffQuery};
+use wellhead_streams_sql::memory::MemoryLimit;
+use wellhead_streams_sql::{Catalog, OneOffQuery};
 
 /// Makes it the engine of all sessions in this process.
 pub fn register() {

@@ -27,8 +27,8 @@ use wellhead_query::input::TopicScan;
 use wellhead_query::latest::LatestByKey;
 use wellhead_query::scan::{Cluster, PartitionRange, Range, Reader, RecordReader, Topic};
 use wellhead_query::warnings::QueryWarnings;
-use wellhead_streams::plan::SourceKind;
-use wellhead_streams::sql::memory::MemoryLimit;
+use wellhead_streams_plan::SourceKind;
+use wellhead_streams_sql::memory::MemoryLimit;
 
 /// The backpressure limit of each reader thread.
 const QUEUED_BATCHES_MAX: usize = 2;

@@ -13,7 +13,7 @@
 //! sink stores only its connection's name.
 
 pub use wellhead_session::stored::definitions::{
-    from_stored, sql_catalog, to_stored, uses_registry,
+    from_stored, revision, sql_catalog, to_stored, uses_registry,
 };
 pub use wellhead_session::stored::protocol::{ObjectId, PREFIX, to_json};
 
@@ -26,10 +26,10 @@ use wellhead_base::props::nearest;
 use wellhead_base::{Error, Result, SqlState, fnv};
 use wellhead_broker::extension::{AclState, Identity};
 use wellhead_sql::syntax::Statement;
-use wellhead_streams::TableColumns;
-use wellhead_streams::plan::{NodeOp, Plan, Source};
-use wellhead_streams::sql::{self, QueryResult, names};
-use wellhead_streams_sql::{OptimizerVersion, execute};
+use wellhead_streams_engine::evolve::table_columns::TableColumns;
+use wellhead_streams_plan::{NodeOp, Plan, Source};
+use wellhead_streams_sql as sql;
+use wellhead_streams_sql::{OptimizerVersion, QueryResult, execute, names};
 
 /// Every node holds the whole catalog, and receives it again from each new leader.
 pub const CATALOG_BYTES_MAX: usize = 4 << 20;
@@ -354,8 +354,10 @@ pub fn siblings_record(id: ObjectId, siblings: Option<&Siblings>) -> Record {
 /// The latest record of each key.
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
-    records: BTreeMap<String, Arc<str>>,
+    records: BTreeMap<Arc<str>, Arc<str>>,
     objects: BTreeMap<ObjectId, Arc<Object>>,
+    /// The name of each object in lower case.
+    names: BTreeSet<(Arc<str>, ObjectId)>,
     placements: BTreeMap<ObjectId, i32>,
     siblings: BTreeMap<ObjectId, Siblings>,
 }
@@ -376,7 +378,7 @@ impl Catalog {
         }
         for (key, value) in records {
             let value = value.as_deref();
-            set(&mut self.records, key.clone(), value.map(Arc::from));
+            set(&mut self.records, key.as_str().into(), value.map(Arc::from));
             match key.split_once('/').map(|(kind, id)| (kind, ObjectId::parse(id))) {
                 Some(("object", Some(id))) => self.set_object(id, value),
                 Some(("node", Some(id))) => {
@@ -393,21 +395,32 @@ impl Catalog {
     }
 
     fn set_object(&mut self, id: ObjectId, value: Option<&str>) {
-        if let Some(old) = self.objects.remove(&id) {
-            old.members().iter().for_each(|m| drop(self.objects.remove(&old.member_id(m))));
+        if let Some(old) = self.remove(id) {
+            old.members().iter().for_each(|member| drop(self.remove(old.member_id(member))));
         }
         let Some(new) = value.map(|value| Object::decode(id, value)) else { return };
         for member in new.members().iter().filter(|_| !new.is_dropped()) {
-            self.objects.insert(new.member_id(member), Arc::new(new.member_object(member)));
+            self.insert(new.member_id(member), new.member_object(member));
         }
-        self.objects.insert(id, Arc::new(new));
+        self.insert(id, new);
+    }
+
+    fn insert(&mut self, id: ObjectId, object: Object) {
+        self.names.insert((object.name.to_lowercase().into(), id));
+        self.objects.insert(id, Arc::new(object));
+    }
+
+    fn remove(&mut self, id: ObjectId) -> Option<Arc<Object>> {
+        let object = self.objects.remove(&id)?;
+        self.names.remove(&(object.name.to_lowercase().into(), id));
+        Some(object)
     }
 
     pub fn put(&mut self, object: &Object) {
         self.apply(&[object_record(object.id, Some(object))]);
     }
     pub fn records(&self) -> Vec<Record> {
-        self.records.iter().map(|(key, value)| (key.clone(), Some(value.to_string()))).collect()
+        self.records.iter().map(|(key, value)| (key.to_string(), Some(value.to_string()))).collect()
     }
     pub fn bytes(&self) -> usize {
         self.records.values().map(|value| value.len()).sum()
@@ -476,7 +489,25 @@ impl Catalog {
 
     /// Names are unique, ignoring case.
     pub fn named(&self, name: &str) -> Option<&Arc<Object>> {
-        self.live().nth(names::find(name, self.live().map(|object| object.name.as_str()))?)
+        let alike: Arc<str> = name.to_lowercase().into();
+        let ids = self.names.range((alike.clone(), ObjectId(0))..=(alike, ObjectId(u64::MAX)));
+        let mut live = ids.map(|(_, id)| &self.objects[id]).filter(|object| !object.is_dropped());
+        live.nth(names::find(name, live.clone().map(|object| object.name.as_str()))?)
+    }
+
+    /// The objects of these names, and those that the views among them read.
+    pub fn with_view_inputs<'a>(&'a self, names: &'a BTreeSet<String>) -> Vec<&'a Arc<Object>> {
+        let mut open: Vec<&String> = names.iter().collect();
+        let mut found = BTreeMap::new();
+        while let Some(name) = open.pop() {
+            if let Some(object) = self.named(name)
+                && found.insert(object.id, object).is_none()
+                && object.kind() == "view"
+            {
+                open.extend(&object.uses);
+            }
+        }
+        found.into_values().collect()
     }
 
     /// A hidden object seems not to exist. The error suggests the nearest visible name.

@@ -150,9 +150,17 @@ impl Coordinator {
         None
     }
 
-    pub fn snapshot(&self, now_ms: i64, known: Version, with_statuses: bool) -> Snapshot {
-        let queries = self.catalog.all().filter(|o| o.needs_node() || o.is_unreadable());
-        let queries = queries.filter(|_| with_statuses);
+    pub fn snapshot(
+        &self,
+        now_ms: i64,
+        known: Version,
+        of: Option<&BTreeSet<ObjectId>>,
+    ) -> Snapshot {
+        let objects: Vec<_> = match of {
+            Some(ids) => ids.iter().filter_map(|id| self.catalog.get(*id)).collect(),
+            None => self.catalog.all().collect(),
+        };
+        let queries = objects.into_iter().filter(|o| o.needs_node() || o.is_unreadable());
         Snapshot {
             version: self.version,
             update: self.update_from(known),

@@ -4,7 +4,7 @@ pub use wellhead_session::stored::protocol::*;
 
 use crate::catalog::{Catalog, Object, Record};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 #[derive(Serialize, Deserialize)]
@@ -14,6 +14,9 @@ pub enum NodeRequest {
     Sync {
         known: Version,
         report: Option<Report>,
+        /// The objects whose statuses are wanted. None: all.
+        #[serde(default)]
+        statuses: Option<BTreeSet<ObjectId>>,
     },
     /// Stores the object if the catalog still has the version `base`.
     Commit {

@@ -175,7 +175,7 @@ impl World {
 
         let ignores_base = self.bug == Some(Bug::VersionNotCompared);
         let committed = self.on_leader(|leader, cx| {
-            let base = if ignores_base { leader.snapshot(0, base, false).version } else { base };
+            let base = if ignores_base { leader.snapshot(0, base, None).version } else { base };
             leader.commit(cx, base, std::slice::from_ref(&object))
         });
         if committed.is_ok() {
@@ -235,7 +235,7 @@ impl World {
             let (known, catalog, _) = node.known.clone();
             let snapshot = self.on_leader(|leader, cx| {
                 leader.heartbeat(cx, at as i32, Report { capacity_bytes: CAPACITY, statuses })?;
-                Ok(leader.snapshot(now_ms, known, false))
+                Ok(leader.snapshot(now_ms, known, None))
             });
             let delay_ms = if self.fault(20) { self.rng.below(4_000) as i64 } else { 0 };
             self.nodes[at].response = snapshot.ok().map(|snapshot| {
@@ -441,7 +441,7 @@ fn siblings_take_the_free_nodes_and_yield_to_first_instances() {
     query.revision += 1;
     query.job.as_mut().unwrap().instances = Instances { wanted: 3, ids: 3 };
     let commit = |leader: &mut Coordinator, cx: &mut Context<'_>| {
-        let base = leader.snapshot(0, Version::default(), false).version;
+        let base = leader.snapshot(0, Version::default(), None).version;
         leader.commit(cx, base, std::slice::from_ref(&query))
     };
     world.on_leader(commit).unwrap();
@@ -491,7 +491,7 @@ fn a_full_catalog_refuses_definitions_but_not_drops() {
             .on_leader(|leader, cx| {
                 leader.commit(
                     cx,
-                    leader.snapshot(0, Version::default(), false).version,
+                    leader.snapshot(0, Version::default(), None).version,
                     std::slice::from_ref(object),
                 )
             })
@@ -512,7 +512,7 @@ fn a_node_gets_only_the_changes_that_it_missed() {
     let mut world = World::with_all_queries();
     let object = Object::clone(world.log.all().next().unwrap());
     let snapshot = |world: &mut World, known| {
-        world.on_leader(|leader, _| Ok(leader.snapshot(0, known, false))).unwrap()
+        world.on_leader(|leader, _| Ok(leader.snapshot(0, known, None))).unwrap()
     };
     let mut copies = Vec::new();
     for revision in 0..20 {

@@ -1,28 +1,30 @@
 //! Describes and runs the statements of the engine, as the connection's user.
 
-use crate::catalog::{self, Table, Translation};
 use crate::error::{SqlError, SqlResult};
 use crate::limits::Slots;
 use crate::rows::{Field, RowWriter};
 use crate::server::Server;
 use crate::settings::{ALLOW_INCOMPLETE, READ_ONLY, Settings};
-use crate::tables::{self, pg_type, target};
 use crate::transaction::Transaction;
-use crate::types::PgType;
 use std::any::Any;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
-use wellhead_base::{Error, Result, SqlState};
+use wellhead_base::{Result, SqlState};
 use wellhead_broker::extension::{ClientAccess, Identity};
 use wellhead_session::{
-    Connection, Namespace, Parameters, RowSink, Scope, SessionOptions, sandbox,
+    Connection, Namespace, Parameters, Prepared, Scope, SessionOptions, sandbox,
 };
 use wellhead_sql::syntax::{Action, NewRows, Parsed, Statement};
+use wellhead_sql::system::Login;
+use wellhead_sql::system::types::{PgType, pg_type, target};
+use wellhead_sql::{BoundScript, setting_changes, with_large_stack_while};
 
 /// For each request to the cluster.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const COLUMNS_MAX: usize = i16::MAX as usize;
+/// A shorter statement is described too soon for a cancel request to matter.
+const LONG_STATEMENT_BYTES: usize = 4096;
 const UNNAMED: &str = "?column?";
 
 pub struct Backend {
@@ -31,9 +33,7 @@ pub struct Backend {
     bulk_writes: Slots,
     pub settings: Settings,
     pub transaction: Transaction,
-    pub user: String,
-    pub database: String,
-    pub id: i32,
+    login: Login,
     /// `set_config` has run since the caller last cleared this.
     pub has_new_settings: bool,
     /// Likewise, a statement has changed the cluster.
@@ -58,7 +58,12 @@ pub struct Effect {
 }
 
 impl Backend {
-    pub fn new(server: &Arc<Server>, identity: &Identity, settings: Settings) -> Result<Backend> {
+    pub fn new(
+        server: &Arc<Server>,
+        identity: &Identity,
+        settings: Settings,
+        login: Login,
+    ) -> Result<Backend> {
         let access = server.host.client_access(identity, "")?;
         let mut names = Namespace::new(&access.properties(), REQUEST_TIMEOUT)?;
         // Its URL would be asked without the user's credentials.
@@ -67,6 +72,7 @@ impl Backend {
         names.client.set_local_node(Box::new(move |body| host.try_call_as(&user, body)));
 
         let bulk_writes = server.limits.bulk_writes.clone();
+        let planning_limit = Some(server.limits.planning_memory);
         let (memory, server) = (server.limits.query_memory, server.clone());
         let admit = move |scope: &Scope, keep_waiting: &mut dyn FnMut() -> bool| {
             let (limits, is_scan) = (&server.limits, !scope.topics().is_empty());
@@ -80,6 +86,7 @@ impl Backend {
         (options.memory_limit, options.cache) = (Some(memory), Some(false));
         options.streams_properties = vec![("state.max.bytes".into(), memory.bytes().to_string())];
         options.keeps_physical = true;
+        options.planning_limit = planning_limit;
 
         Ok(Backend {
             connection: Connection::with_options(names, options),
@@ -87,9 +94,7 @@ impl Backend {
             bulk_writes,
             settings,
             transaction: Transaction::default(),
-            user: String::new(),
-            database: String::new(),
-            id: 0,
+            login,
             has_new_settings: false,
             has_changed: false,
         })
@@ -103,27 +108,39 @@ impl Backend {
 
     pub fn apply_settings(&mut self) {
         *self.connection.dialect_mut() = self.settings.dialect();
-        self.connection.options_mut().refuses_unreadable = !self.settings.is_on(ALLOW_INCOMPLETE);
+        let options = self.connection.options_mut();
+        options.refuses_unreadable = !self.settings.is_on(ALLOW_INCOMPLETE);
+        options.login =
+            Some(Arc::new(Login { settings: self.settings.all(), ..self.login.clone() }));
     }
 
     /// Fails for a syntax error, without a request to the cluster.
-    pub fn check_syntax(&self, text: &str) -> SqlResult<()> {
-        let Err(e) = self.connection.parse(text) else { return Ok(()) };
-        // A query of the catalog may have syntax that only its translation knows.
-        let is_translated = catalog::translate(text, self).map_or(true, |found| found.is_some());
-        if is_translated { Ok(()) } else { Err(e.into()) }
+    pub fn prepare(&mut self, text: &str) -> SqlResult<Arc<Prepared>> {
+        Ok(self.connection.prepare(text)?)
+    }
+
+    pub fn bind(&self, prepared: &Prepared, values: &Parameters) -> SqlResult<BoundScript> {
+        let bound = self.connection.bind(prepared, values)?;
+        sandbox::check_script(&bound.statements).map_err(|e| bound.relocate(&e))?;
+        Ok(bound)
     }
 
     /// `declared` has an entry for each placeholder.
-    pub fn describe(&mut self, text: &str, declared: &[Option<PgType>]) -> SqlResult<Described> {
-        let (parsed, translation) = self.parse(text)?;
+    pub fn describe(
+        &mut self,
+        parsed: &Parsed,
+        declared: &[Option<PgType>],
+        keep_waiting: &mut dyn FnMut() -> bool,
+    ) -> SqlResult<Described> {
+        check_ends(parsed)?;
         let mut parameters = declared.to_vec();
-        for (at, ty) in translation.parameters {
-            parameters.get_mut(at).into_iter().for_each(|known| _ = known.get_or_insert(ty));
-        }
         let targets = parameters.iter().map(|ty| ty.map(target)).collect();
-        let described = self.connection.describe(&parsed, targets);
-        let described = described.map_err(|e| of_written_text(e, translation.sql.is_empty()))?;
+        let connection = &mut self.connection;
+        let describe = move || connection.describe(parsed, targets);
+        let described = match parsed.text.len() {
+            ..LONG_STATEMENT_BYTES => describe(),
+            _ => with_large_stack_while(keep_waiting, describe),
+        }?;
         for (known, inferred) in parameters.iter_mut().zip(&described.parameters) {
             *known = known.or(inferred.as_ref().map(|ty| PgType { modifier: -1, ..pg_type(ty) }));
         }
@@ -134,94 +151,67 @@ impl Backend {
         }
         // The engine renames repeated names, and names a placeholder after its value.
         let names: HashSet<_> = described.columns.iter().map(|(name, _)| name).collect();
-        let has_stable_names = names.len() == described.columns.len() && translation.sql.is_empty();
-        let may_have_wildcard = has_stable_names && text.contains('*');
+        let may_have_wildcard = names.len() == described.columns.len() && parsed.text.contains('*');
 
-        let mut hints = translation.columns.into_iter();
         let fields = described.columns.into_iter().map(|(name, ty)| {
-            let (hint, ty) = (hints.next().unwrap_or_default(), pg_type(&ty));
-            let ty = hint.ty.filter(|hinted| hinted.widest() == ty.widest()).unwrap_or(ty);
             let checks_name = may_have_wildcard && name != UNNAMED && !name.contains('\0');
-            let name = hint.name.unwrap_or(name).replace('\0', "");
+            let (name, ty) = (name.replace('\0', ""), pg_type(&ty));
             Field { name, ty, is_binary: false, checks_name }
         });
         Ok(Described { parameters, fields: fields.collect() })
     }
 
-    /// `following` are the next statements of its script, from which an edit takes its dependents.
+    /// Runs `script[at]`. A script of one statement has its `prepared` form, which keeps its plan.
     pub fn run(
         &mut self,
-        text: &str,
-        parameters: Option<&Parameters>,
-        following: &[&str],
+        script: &[Parsed],
+        at: usize,
+        prepared: Option<(&Prepared, &Parameters)>,
         writer: &mut RowWriter<'_>,
     ) -> SqlResult<Effect> {
-        let Some(parameters) = parameters else {
-            return self.run_bound(text, following, writer).map(|(effect, _)| effect);
-        };
-        if let Some(mut found) = self.connection.repeat_lookup(text, parameters, REQUEST_TIMEOUT) {
-            writer.warnings(std::mem::take(&mut found.warnings));
-            writer.replay(found)?;
-            return Ok(Effect { verb: Some("SELECT"), ..Effect::default() });
-        }
-
-        let bound = parameters.bind(text)?;
-        let (effect, parsed) =
-            self.run_bound(&bound.text, following, writer).map_err(|mut e| {
-                e.error = bound.relocate(&e.error);
-                e
-            })?;
-        self.connection.remember_lookup(text, parameters, &parsed);
-        Ok(effect)
-    }
-
-    fn run_bound(
-        &mut self,
-        text: &str,
-        following: &[&str],
-        writer: &mut RowWriter<'_>,
-    ) -> SqlResult<(Effect, Parsed)> {
-        let (parsed, translation) = self.parse(text)?;
+        let parsed = &script[at];
+        check_ends(parsed)?;
         if !parsed.statement.is_read() {
-            return Ok((self.change(&parsed, following, writer)?, parsed));
+            return self.change(script, at, writer);
         }
 
-        self.connection.read(&parsed, writer)?;
-        for (name, value, is_local) in &translation.settings {
+        let query = parsed.statement.query();
+        let settings = query.map(setting_changes).transpose()?.unwrap_or_default();
+        match prepared {
+            Some((prepared, values)) => self.connection.query(prepared, values, writer)?,
+            None => self.connection.read(parsed, writer)?,
+        }
+        for (name, value, is_local) in &settings {
             self.settings.set(name, Some(value), *is_local)?;
             self.has_new_settings = true;
         }
+
         let is_query =
             matches!(&parsed.statement, Statement::OneOff { query, .. } if !query.explains());
-        Ok((Effect { verb: is_query.then_some("SELECT"), ..Effect::default() }, parsed))
+        Ok(Effect { verb: is_query.then_some("SELECT"), ..Effect::default() })
     }
 
     fn change(
         &mut self,
-        parsed: &Parsed,
-        following: &[&str],
+        script: &[Parsed],
+        at: usize,
         writer: &mut RowWriter<'_>,
     ) -> SqlResult<Effect> {
+        let parsed = &script[at];
         if !matches!(parsed.statement, Statement::Temporary(_)) || self.transaction.is_open() {
             self.check_may_write()?;
         }
-        let (mut script, is_edit) =
-            (vec![parsed.clone()], matches!(parsed.statement, Statement::Replace(_)));
-        for text in following.iter().take_while(|_| is_edit) {
-            let Ok(statements) = self.connection.parse(text) else { break };
-            sandbox::check_script(&statements)?;
-            script.extend(statements);
-        }
 
+        let is_edit = matches!(parsed.statement, Statement::Replace(_));
         let keep_waiting = &mut || writer.watch.goes_on();
         let slot = is_bulk_write(parsed).then(|| self.bulk_writes.acquire(keep_waiting));
         let _slot = slot.transpose()?;
-        let mut output = self.connection.statement(&script, 0, keep_waiting)?;
+        let mut output = self.connection.statement(script, at, keep_waiting)?;
         self.has_changed = true;
         // It is done, even if a cancel request came meanwhile.
         writer.watch.stop.take_if(|stop| !stop.is_fatal);
         let verb = match &parsed.statement {
-            Statement::Change(change) => match &change.action {
+            Statement::Change(change) => match &*change.action {
                 Action::Insert { .. } => Some("INSERT 0"),
                 Action::Update(update) if update.assignments.is_empty() => Some("DELETE"),
                 Action::Update(_) => Some("UPDATE"),
@@ -247,55 +237,17 @@ impl Backend {
         };
         Err(SqlError::new(SqlState::ReadOnlySqlTransaction, why))
     }
-
-    fn parse(&self, text: &str) -> SqlResult<(Parsed, Translation)> {
-        let translation = catalog::translate(text, self)?;
-        let sql = translation.as_ref().map_or(text, |translation| &translation.sql);
-        let statements = self.connection.parse(sql).map_err(|e| of_written_text(e, sql == text))?;
-        sandbox::check_script(&statements)?;
-
-        match <[Parsed; 1]>::try_from(statements) {
-            Ok([Parsed { statement: Statement::Select(_), .. }]) => Err(SqlError::new(
-                SqlState::FeatureNotSupported,
-                "a query with EMIT does not end: remove EMIT, or store it as a materialized view",
-            )),
-            Ok([Parsed { statement: Statement::Set(_), .. }]) | Err(_) => {
-                Err(SqlError::new(SqlState::SyntaxError, "expected one statement"))
-            }
-            Ok([parsed]) => Ok((parsed, translation.unwrap_or_default())),
-        }
-    }
 }
 
-/// A position in a translated query means nothing to the client.
-fn of_written_text(e: Error, is_as_written: bool) -> Error {
-    if is_as_written { e } else { e.without_position() }
+fn check_ends(parsed: &Parsed) -> SqlResult<()> {
+    if let Statement::Select(_) = parsed.statement {
+        let why = "a query with EMIT does not end: remove EMIT, or store it as a materialized view";
+        return Err(SqlError::new(SqlState::FeatureNotSupported, why));
+    }
+    Ok(())
 }
 
 fn is_bulk_write(parsed: &Parsed) -> bool {
     let Statement::Change(change) = &parsed.statement else { return false };
-    matches!(change.action, Action::Create { .. } | Action::Insert { rows: NewRows::Query(_), .. })
-}
-
-impl catalog::Context for Backend {
-    fn tables(&self) -> Result<Vec<Table>> {
-        tables::list(self.connection.names())
-    }
-
-    fn setting(&self, name: &str) -> Result<String> {
-        let found = self.settings.get(name).map_err(|e| e.error);
-        found.map(|(_, value)| value.to_owned())
-    }
-
-    fn user(&self) -> &str {
-        &self.user
-    }
-
-    fn database(&self) -> &str {
-        &self.database
-    }
-
-    fn connection_id(&self) -> i32 {
-        self.id
-    }
+    matches!(*change.action, Action::Create { .. } | Action::Insert { rows: NewRows::Query(_), .. })
 }

@@ -2,7 +2,6 @@
 
 use crate::encode::{EPOCH, NEGATIVE, in_range, write_hex};
 use crate::error::{SqlError, SqlResult};
-use crate::types::{Base, PgType};
 use bytes::Buf;
 use std::fmt::Write;
 use wellhead_base::SqlState;
@@ -12,17 +11,17 @@ use wellhead_expr::postgres::interval::Interval;
 use wellhead_expr::postgres::text;
 use wellhead_expr::postgres::timestamp::{self, DAY};
 use wellhead_session::Parameter;
+use wellhead_sql::SqlType;
+use wellhead_sql::system::types::{Base, PgType, target};
 
 /// Bounds the text of a `numeric`, whose exponent could call for 100,000 digits.
 const NUMERIC_GROUPS_MAX: i16 = 64;
 
-/// Without a type, a value is a bare literal, which takes the type that its place needs. So is the
-/// value of a key with `is_lookup`, which lets the engine recognize the lookup.
+/// Without a type, a value is a text that takes the type of its place.
 pub fn parameter(
     bytes: Option<&[u8]>,
     ty: Option<PgType>,
     is_binary: bool,
-    is_lookup: bool,
 ) -> SqlResult<Parameter> {
     let ty = ty.unwrap_or(Base::Text.into());
     let value = match bytes {
@@ -48,8 +47,8 @@ pub fn parameter(
         )
     };
     let scalar = match (value, ty.base.widest()) {
-        (value, _) if ty.is_array => return Ok(Parameter::cast(value, ty.widest().sql_name())),
-        (None, base) if is_lookup || base == Base::Text => Scalar::Null,
+        (None, _) => Scalar::Null,
+        (Some(text), _) if ty.is_array => Scalar::String(text),
         (Some(text), Base::Int8) => {
             let n: i128 = text.trim().parse().map_err(|_| invalid(&text))?;
             let too_large = |_| {
@@ -63,11 +62,12 @@ pub fn parameter(
         (Some(text), Base::Bool) => {
             Scalar::Bool(text::parse_bool(&text).ok_or_else(|| invalid(&text))?)
         }
-        (Some(text), Base::Text) => Scalar::String(text),
-        (Some(text), Base::Uuid | Base::Date) if is_lookup => Scalar::String(text),
-        (value, _) => return Ok(Parameter::cast(value, ty.widest().sql_name())),
+        (Some(text), _) => Scalar::String(text),
     };
-    Ok(scalar.into())
+    Ok(match target(ty).ty {
+        SqlType::String => scalar.into(),
+        declared => Parameter::typed(scalar, declared),
+    })
 }
 
 fn utf8(bytes: &[u8]) -> Option<String> {
@@ -160,9 +160,9 @@ fn array_text(mut bytes: &[u8], base: Base) -> Option<String> {
 mod tests {
     use super::*;
     use crate::encode::Value;
-    use crate::types::DEFINITIONS;
     use wellhead_base::env::Rng;
     use wellhead_expr::Decimal;
+    use wellhead_sql::system::types::DEFINITIONS;
 
     #[test]
     fn a_numeric_keeps_its_value_and_scale() {
@@ -183,7 +183,7 @@ mod tests {
             let byte = |n: u64| [0, 0, 0, 1, 0x7f, 0x80, 0xff, (n >> 8) as u8][n as usize % 8];
             let bytes: Vec<u8> = (0..length).map(|_| byte(rng.next_u64())).collect();
             for ty in [base.into(), PgType::array_of(base)] {
-                let _ = parameter(Some(&bytes), Some(ty), true, false);
+                let _ = parameter(Some(&bytes), Some(ty), true);
             }
         }
     }

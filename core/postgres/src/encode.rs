@@ -1,7 +1,6 @@
 //! Writes the values of a result in PostgreSQL's text and binary formats.
 
 use crate::error::{SqlError, SqlResult};
-use crate::types::{Base, PgType};
 use arrow_array::Array;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type};
@@ -16,6 +15,7 @@ use wellhead_expr::postgres::zone::Zone;
 use wellhead_expr::postgres::{print_json, text};
 use wellhead_expr::types::integers;
 use wellhead_expr::{calendar, decimal, numeric};
+use wellhead_sql::system::types::{Base, PgType};
 
 /// The start of the year 2000, from which the binary format counts, in microseconds.
 pub const EPOCH: i64 = 10_957 * DAY;

@@ -53,15 +53,11 @@ impl SqlError {
         SqlError { error: self.error.reworded(format!("{subject}: {}", self.error)), ..self }
     }
 
-    /// Adds the position in characters, for an error of `statement`, which is a part of `script`.
-    pub fn located(self, script: &str, statement: &str) -> SqlError {
-        let Some(((line, column), part)) =
-            self.error.position().zip(script.substr_range(statement))
-        else {
-            return self;
-        };
-        let lines = statement.split_inclusive('\n').take(line as usize - 1);
-        let before: usize = lines.chain([&script[..part.start]]).map(|t| t.chars().count()).sum();
+    /// Adds the position in characters, for an error of this script.
+    pub fn located(self, script: &str) -> SqlError {
+        let Some((line, column)) = self.error.position() else { return self };
+        let lines = script.split_inclusive('\n').take((line as usize).saturating_sub(1));
+        let before: usize = lines.map(|text| text.chars().count()).sum();
         self.with(b'P', (before as u64 + column).to_string())
     }
 

@@ -9,18 +9,15 @@
 //! | `server`, `limits` | the connections of a broker, and the memory and slots that they share |
 //! | `wire`, `startup` | framing; TLS, authentication and cancel requests |
 //! | `client` | the simple and the extended query protocol; statements and portals |
-//! | `command`, `copy` | splitting a script; the statements that the engine does not know |
+//! | `copy` | the text of COPY's rows |
 //! | `settings`, `transaction` | SET and SHOW; BEGIN, which only reads |
 //! | `backend` | describing and running one statement |
-//! | `catalog`, `tables` | the translation of queries of `pg_catalog`; the rows that it shows |
-//! | `types`, `decode`, `encode` | PostgreSQL's types; parameters and values in both formats |
+//! | `decode`, `encode` | parameters and values in both formats |
 //! | `rows`, `spool` | a result on its way to a client that may be slow |
 //! | `error` | the SQLSTATE of an error |
 
 mod backend;
-mod catalog;
 mod client;
-mod command;
 mod copy;
 mod decode;
 mod encode;
@@ -31,9 +28,7 @@ mod server;
 mod settings;
 mod spool;
 mod startup;
-mod tables;
 mod transaction;
-mod types;
 mod wire;
 
 /// Enables the property `wellhead.postgres.listeners` for the brokers of this process.

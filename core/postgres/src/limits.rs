@@ -25,6 +25,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub struct Limits {
     pub query_memory: MemoryLimit,
+    /// For parsing and planning one statement. Only one large message is handled at a time.
+    pub planning_memory: MemoryLimit,
     pub scans: Slots,
     /// For the queries that read no topic.
     pub computations: Slots,
@@ -48,6 +50,7 @@ impl Limits {
             |count| Slots { free: Arc::new(Semaphore::new(count)), runtime: runtime.clone() };
         Ok(Limits {
             query_memory: MemoryLimit::new(bytes / 4 * 3 / (scans + COMPUTATIONS_MAX))?,
+            planning_memory: MemoryLimit::new(bytes)?,
             scans: slots(scans),
             computations: slots(COMPUTATIONS_MAX),
             large_messages: slots(1),

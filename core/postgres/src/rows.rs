@@ -1,12 +1,9 @@
 //! Receives a statement's result, encodes it, and passes it on as fast as the client takes it.
 
-use crate::copy::{CopyFormat, CopyOut};
 use crate::encode::{Value, write_field};
 use crate::error::{SqlError, SqlResult};
 use crate::limits::Budget;
 use crate::spool::Spool;
-use crate::tables::{is_nested, pg_type};
-use crate::types::PgType;
 use crate::wire::{BUFFER_BYTES, Socket};
 use arrow_array::ArrayRef;
 use bytes::BufMut;
@@ -18,6 +15,9 @@ use wellhead_expr::postgres::zone::Zone;
 use wellhead_expr::{Type, chunk::Chunk};
 use wellhead_session::{Notice, Output, RowSink};
 use wellhead_sql::SqlType;
+use wellhead_sql::syntax::{CopyFormat, CopyOptions};
+use wellhead_sql::system::types::PgType;
+use wellhead_sql::system::types::{is_nested, pg_type};
 
 /// How often a statement looks for a disconnect.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -85,7 +85,7 @@ impl<'a> Watch<'a> {
 /// How the rows of one statement are written.
 pub struct Layout<'a> {
     pub fields: &'a [Field],
-    pub copy: Option<&'a CopyOut>,
+    pub copy: Option<&'a CopyOptions>,
     pub zone: Zone,
     /// The client takes only some rows at a time, so none is sent before the result is complete.
     pub is_limited: bool,
@@ -185,8 +185,8 @@ impl<'a> RowWriter<'a> {
                     let written = value.write_text(field.ty.base, *zone, &mut text);
                     written.map_err(|e| in_column(field, e))?;
                 }
-                out.extend((at > 0).then_some(copy.delimiter()));
-                copy.write_field(value.as_ref().map(|_| &text[..]), out);
+                out.extend((at > 0).then_some(crate::copy::delimiter(copy)));
+                crate::copy::write_field(copy, value.as_ref().map(|_| &text[..]), out);
             }
             out.push(b'\n');
         } else {

@@ -138,6 +138,14 @@ impl Settings {
         SETTINGS[..REPORTED].iter().map(|(name, ..)| (*name, self.known(name)))
     }
 
+    /// By their names in lower case.
+    pub fn all(&self) -> Values {
+        let defaults = SETTINGS.iter().map(|(name, default, _)| (*name, *default));
+        let layers = [&self.initial, &self.session, &self.local].into_iter().flatten();
+        let all = defaults.chain(layers.map(|(name, value)| (name.as_str(), value.as_str())));
+        all.map(|(name, value)| (name.to_lowercase(), value.to_owned())).collect()
+    }
+
     pub fn is_on(&self, flag: &str) -> bool {
         self.known(flag) == "on"
     }

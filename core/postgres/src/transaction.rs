@@ -1,11 +1,11 @@
 //! A transaction block. It only reads, at the level read committed, so all that ROLLBACK has to
 //! undo is SET. Drivers open one before their first query unless they are told not to.
 
-use crate::command::Command;
 use crate::error::{SqlError, SqlResult};
 use crate::settings::Settings;
 use pgwire::messages::response::TransactionStatus;
 use wellhead_base::SqlState;
+use wellhead_sql::syntax::{Command, Statement};
 
 const SAVEPOINTS_MAX: usize = 64;
 
@@ -35,9 +35,10 @@ impl Transaction {
     }
 
     /// After a failure, only the end of the block or a return to a savepoint may follow.
-    pub fn check_accepts(&self, command: &Command) -> SqlResult<()> {
+    pub fn check_accepts(&self, statement: Option<&Statement>) -> SqlResult<()> {
+        use Command::{Commit, Rollback, RollbackTo};
         let is_exit =
-            matches!(command, Command::Commit | Command::Rollback | Command::RollbackTo(_));
+            matches!(statement, Some(Statement::Session(Commit | Rollback | RollbackTo(_))));
         if self.has_failed && !is_exit {
             let why = "the transaction is aborted by an earlier error: end it with ROLLBACK";
             return Err(SqlError::new(SqlState::InFailedSqlTransaction, why));

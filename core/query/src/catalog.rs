@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use wellhead_base::{Error, Result};
 use wellhead_sql::plan::{Scan, TableOptions};
 use wellhead_sql::{Catalog, Relation, RelationKind};
-use wellhead_streams::sql::WINDOWS;
+use wellhead_streams_sql::WINDOWS;
 
 type Tables = HashMap<(String, TableOptions), Table>;
 

@@ -4,27 +4,27 @@
 
 use crate::scan::{Topic, normal, schema};
 use crate::warnings::QueryWarnings;
+use arrow_array::cast::AsArray;
+use arrow_array::types::TimestampMillisecondType;
+use arrow_array::{
+    Array, ArrayRef, BooleanArray, Int64Array, RecordBatch, RecordBatchOptions, StringArray,
+    TimestampMillisecondArray,
+};
+use arrow_schema::SchemaRef;
+use arrow_select;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::RecordSet;
-use wellhead_streams::arrow::arrow_array::cast::AsArray;
-use wellhead_streams::arrow::arrow_array::types::TimestampMillisecondType;
-use wellhead_streams::arrow::arrow_array::{
-    Array, ArrayRef, BooleanArray, Int64Array, RecordBatch, RecordBatchOptions, StringArray,
-    TimestampMillisecondArray,
-};
-use wellhead_streams::arrow::arrow_schema::SchemaRef;
-use wellhead_streams::arrow::arrow_select;
-use wellhead_streams::chunk::{Chunk, kernel};
-use wellhead_streams::expr::{Bound, Expr, PSEUDO};
-use wellhead_streams::format::{
+use wellhead_expr::chunk::{Chunk, kernel};
+use wellhead_expr::expr::{Bound, Expr, PSEUDO};
+use wellhead_expr::headers::Headers;
+use wellhead_expr::{Field, Schema, headers};
+use wellhead_formats::format::{
     CloudEventReader, CloudEvents, Decoder, Format, KeyCheck, SourceDecoder,
 };
-use wellhead_streams::headers::{self, Headers};
-use wellhead_streams::plan::SourceKind;
 use wellhead_streams::run::selection::matches_by_name;
-use wellhead_streams::{Field, Schema};
+use wellhead_streams_plan::SourceKind;
 
 /// A decoder of an inferred schema warns of this many fields that the schema lacks.
 const UNKNOWN_FIELDS_MAX: usize = 10;
@@ -383,7 +383,7 @@ impl RecordDecoder {
 }
 
 fn as_time(c: &ArrayRef) -> ArrayRef {
-    match c.as_primitive_opt::<wellhead_streams::array::Int64Type>() {
+    match c.as_primitive_opt::<arrow_array::types::Int64Type>() {
         Some(ints) => Arc::new(ints.reinterpret_cast::<TimestampMillisecondType>()),
         None => c.clone(),
     }

@@ -1,8 +1,8 @@
 //! DataFusion's settings, and how its errors are worded.
 
 use wellhead_base::{Code, Error, SqlState};
-use wellhead_streams::sql::OneOffQuery;
-use wellhead_streams::sql::memory::MemoryLimit;
+use wellhead_streams_sql::OneOffQuery;
+use wellhead_streams_sql::memory::MemoryLimit;
 
 /// The settings with which an executor reads generated SQL.
 pub(crate) const SETTINGS: [(&str, &str); 5] = [

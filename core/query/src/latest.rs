@@ -3,14 +3,14 @@
 //! table.
 
 use crate::decode::Decoded;
+use arrow_array::{RecordBatch, RecordBatchOptions};
+use arrow_select::interleave::interleave_record_batch;
 use std::collections::HashMap;
 use wellhead_base::Result;
 use wellhead_client::RecordSet;
-use wellhead_streams::RowVersion;
-use wellhead_streams::arrow::arrow_array::{RecordBatch, RecordBatchOptions};
-use wellhead_streams::arrow::arrow_select::interleave::interleave_record_batch;
-use wellhead_streams::chunk::kernel;
-use wellhead_streams::plan::Source;
+use wellhead_expr::chunk::kernel;
+use wellhead_streams_engine::RowVersion;
+use wellhead_streams_plan::Source;
 
 /// Superseded rows are freed once the row count exceeds twice the live rows plus this.
 const SLACK: usize = 100_000;

@@ -9,10 +9,10 @@
 
 pub mod cache;
 mod catalog;
+pub mod csv_line;
 pub mod decode;
 pub mod executor;
 pub mod export;
-pub mod formulas;
 pub mod function;
 pub mod input;
 pub mod latest;

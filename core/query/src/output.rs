@@ -8,8 +8,8 @@ use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_expr::chunk::kernel;
 use wellhead_expr::logical::import;
+use wellhead_expr::{Field, Schema, Type};
 pub use wellhead_sql::SqlType;
-use wellhead_streams::{Field, Schema, Type};
 
 /// The columns of a result. They have the physical types of their SQL types, but dates may be text.
 #[derive(Clone, Debug)]

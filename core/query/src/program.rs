@@ -8,8 +8,8 @@ use crate::input::Input;
 use crate::output::Output;
 use crate::warnings::QueryWarnings;
 use std::sync::Arc;
-use wellhead_streams::sql::memory::MemoryLimit;
-use wellhead_streams::sql::{Catalog, OneOffQuery};
+use wellhead_streams_sql::memory::MemoryLimit;
+use wellhead_streams_sql::{Catalog, OneOffQuery};
 
 pub struct Request<'a> {
     pub query: &'a OneOffQuery,

@@ -3,6 +3,10 @@
 
 use crate::cache::TimeCondition;
 use crate::warnings::QueryWarnings;
+use arrow_array::ArrayRef;
+use arrow_array::cast::AsArray;
+use arrow_array::types::Float64Type;
+use arrow_schema::{self, SchemaRef};
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -10,14 +14,10 @@ use wellhead_base::{Code, Error, Result, TopicId};
 use wellhead_client::admin::{OffsetSpec, RangeDigest};
 use wellhead_client::bounded_read::{EarlyEof, RangeReader, await_open_transactions};
 use wellhead_client::{Admin, Consumer, RecordSet, TopicPartition};
-use wellhead_streams::arrow::arrow_array::ArrayRef;
-use wellhead_streams::arrow::arrow_array::cast::AsArray;
-use wellhead_streams::arrow::arrow_array::types::Float64Type;
-use wellhead_streams::arrow::arrow_schema::{self, SchemaRef};
-use wellhead_streams::expr::PSEUDO;
-use wellhead_streams::plan::{Source, SourceKind};
+use wellhead_expr::expr::PSEUDO;
+use wellhead_expr::{Field, Type, headers};
 use wellhead_streams::run::selection::{Selection, SelectionReader, partition_ranges};
-use wellhead_streams::{Field, Type, headers};
+use wellhead_streams_plan::{Source, SourceKind};
 
 /// Properties that the user cannot override: no commits, and only committed transactions.
 const CONSUMER_OVERRIDES: [(&str, &str); 5] = [

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use wellhead_expr::failures::Failures;
 use wellhead_expr::notice::Notice;
-use wellhead_streams::dropped::DroppedRecords;
-use wellhead_streams::format::InputCheck;
+use wellhead_formats::format::InputCheck;
+use wellhead_streams_engine::dropped::DroppedRecords;
 
 /// Records of a topic that could not be read, with one of them.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]

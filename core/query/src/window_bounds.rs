@@ -39,8 +39,8 @@ pub fn check_hop(size: i64, advance: i64) -> Result<()> {
         )));
     }
     let windows = size / advance;
-    if windows > wellhead_streams::limits::WINDOWS_PER_ROW_MAX {
-        let most = wellhead_streams::limits::WINDOWS_PER_ROW_MAX;
+    if windows > wellhead_streams_plan::limits::WINDOWS_PER_ROW_MAX {
+        let most = wellhead_streams_plan::limits::WINDOWS_PER_ROW_MAX;
         return Err(Error::invalid_arg(format!(
             "each row would be in {windows} windows; the limit is {most}"
         )));

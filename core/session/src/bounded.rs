@@ -2,6 +2,9 @@
 //! rows, or an error that names the builds that have it.
 
 use crate::engine::{Engine, MISSING_ENGINE, ResultStream};
+use arrow_array::{ArrayRef, UInt64Array};
+use arrow_ord::sort::{SortColumn, SortOptions, lexsort_to_indices};
+use arrow_select::take::take_arrays;
 use sqlparser::ast;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,19 +12,17 @@ use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::error::Cause;
 use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_client::Admin;
+use wellhead_expr::chunk::{Chunk, kernel};
+use wellhead_expr::expr::{Bound, call, col, lit};
+use wellhead_expr::logical::SqlType;
 use wellhead_expr::notice::Notice;
-use wellhead_streams::arrow::arrow_array::{ArrayRef, UInt64Array};
-use wellhead_streams::arrow::arrow_ord::sort::{SortColumn, SortOptions, lexsort_to_indices};
-use wellhead_streams::arrow::arrow_select::take::take_arrays;
-use wellhead_streams::chunk::kernel;
-use wellhead_streams::dropped::{DropReason, DroppedRecords};
-use wellhead_streams::expr::{Bound, call, col, lit};
-use wellhead_streams::logical::SqlType;
-use wellhead_streams::ops::Functions;
+use wellhead_expr::{Field, Schema, Type};
 use wellhead_streams::run::selection::{SelectionQuery, SourceSelections};
 use wellhead_streams::run::{Query, Until};
-use wellhead_streams::sql::{BoundedPlan, Catalog, OneOffQuery};
-use wellhead_streams::{Chunk, Field, Schema, TestDriver, Type};
+use wellhead_streams_engine::driver::TestDriver;
+use wellhead_streams_engine::dropped::{DropReason, DroppedRecords};
+use wellhead_streams_engine::ops::Functions;
+use wellhead_streams_sql::{BoundedPlan, Catalog, OneOffQuery};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 

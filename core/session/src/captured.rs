@@ -5,10 +5,10 @@ use crate::sample;
 use crate::topics::Topics;
 use std::borrow::Cow;
 use wellhead_base::{Error, Result};
+use wellhead_expr::expr::Scalar;
+use wellhead_expr::logical::SqlType;
+use wellhead_formats::topic_schema::CapturedTable;
 use wellhead_sql::syntax::{Column, Kind, Statement};
-use wellhead_streams::Scalar;
-use wellhead_streams::logical::SqlType;
-use wellhead_streams::topic_schema::CapturedTable;
 
 /// Only the sample's newest event counts, but its last records may be tombstones.
 const SAMPLE_BYTES: usize = 4 << 20;

@@ -1,35 +1,36 @@
 //! A connection runs every statement. What it creates is stored, unless it is TEMPORARY.
 //!
+//! A front end has three calls: `prepare` parses a script, `describe` gives the types of its
+//! placeholders and columns, and `execute` runs it with values. One that presents each statement
+//! itself calls `bind`, and then `read` or `statement`.
+//!
 //! A one-off query first waits for the stored queries that feed it, and fails if one is stopped. A
 //! lookup by key waits only if this process has changed something since that table's last lookup.
 //! Otherwise each lookup beside a busy producer would force a commit.
 
-use crate::change::{Execution, KeyedStores, without_repeated_keys};
-use crate::guard::RowBudget;
+use crate::change::{Execution, Tables};
+use crate::collector::{Collector, EachPart};
 use crate::information_schema;
-use crate::lookups::PreparedLookups;
+use crate::lookup::KeyLookup;
 use crate::namespace::Namespace;
 use crate::origin::Origin;
-use crate::parameters::{Adaptation, Parameters, Template};
+use crate::prepared::{Prepared, PreparedCache};
 use crate::push::PushQuery;
+use crate::scope::Scope;
 use crate::session::{Session, SessionOptions};
 use crate::sink::{Output, RowSink};
 use crate::stored::StatementResult;
-use crate::stored::protocol::Lookup;
-use crate::stored::pull::key_lookup;
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
-use wellhead_base::{Code, Error, Result};
-use wellhead_client::{Admin, EventStore};
+use wellhead_base::{Code, Error, Result, SqlState};
+use wellhead_client::Admin;
 use wellhead_expr::notice::{Notice, NoticeKind};
-use wellhead_sql::Postgres;
 use wellhead_sql::parse::{self, Grammar};
-use wellhead_sql::syntax::{Action, NewRows, Parsed, Show, Statement};
-use wellhead_streams::expr::{Bound, col};
-use wellhead_streams::logical::SqlType;
-use wellhead_streams::sql::Catalog;
-use wellhead_streams::{Chunk, Schema, Type};
+use wellhead_sql::syntax::{Parsed, Show, Statement};
+use wellhead_sql::{BoundScript, Describer, Mode, Parameters, Postgres, Script, with_large_stack};
+use wellhead_streams_sql::Catalog;
 
 /// Counts the changes of the whole process, because a pool may read on another connection than it
 /// has written on.
@@ -44,11 +45,11 @@ pub struct Connection {
     pub(crate) session: Session,
     /// By table: the count of changes that its rows were last known to include.
     current_tables: HashMap<String, u64>,
-    lookups: PreparedLookups,
-    dialect: Postgres,
+    prepared: PreparedCache,
+    pub(crate) dialect: Postgres,
     /// Counts the statements that have changed its [`Settings`].
     revision: u64,
-    stores: KeyedStores,
+    pub(crate) tables: Tables,
 }
 
 /// What SET and CREATE TEMPORARY have left on a connection.
@@ -59,9 +60,6 @@ pub struct Settings {
     dialect: Postgres,
     declared: Catalog,
 }
-
-/// Receives one batch of a result, with its types.
-type EachPart<'a> = dyn FnMut(Output) -> Result<()> + 'a;
 
 impl Connection {
     /// Takes the properties of a client and of a schema registry. `timeout` limits each request.
@@ -75,9 +73,14 @@ impl Connection {
     }
 
     pub fn with_options(names: Namespace, options: SessionOptions) -> Connection {
-        let (session, dialect) = (Session::new(names, options), Postgres::default());
-        let (current_tables, lookups, revision, stores) = Default::default();
-        Connection { session, current_tables, lookups, dialect, revision, stores }
+        Connection {
+            session: Session::new(names, options),
+            current_tables: HashMap::new(),
+            prepared: PreparedCache::default(),
+            dialect: Postgres::default(),
+            revision: 0,
+            tables: Tables::default(),
+        }
     }
 
     /// A connection with the same clients and settings, whose statements do not wait for this one.
@@ -99,13 +102,63 @@ impl Connection {
         self.names_mut().declared = declared;
     }
 
-    pub fn parse(&self, script: &str) -> Result<Vec<Parsed>> {
-        parse::parse_connection_script(script, &self.dialect)
-    }
-
     /// A text with the same meaning for any reader.
     pub fn with_dialect(&self, script: &str) -> String {
         script.to_owned() + &self.dialect.clause()
+    }
+
+    /// Parses a script, unless the connection has done so before. It sends no request.
+    pub fn prepare(&mut self, text: &str) -> Result<Arc<Prepared>> {
+        if let Some(known) = self.prepared_before(text) {
+            return Ok(known.clone());
+        }
+        let prepared = Arc::new(Prepared::new(self.parse(text, self.grammar())?));
+        self.prepared.add(&prepared);
+        Ok(prepared)
+    }
+
+    /// What [`Connection::prepare`] would return without parsing.
+    #[doc(hidden)]
+    pub fn prepared_before(&self, text: &str) -> Option<&Arc<Prepared>> {
+        self.prepared.get(text).filter(|known| *known.script.dialect() == self.dialect)
+    }
+
+    fn grammar(&self) -> Grammar {
+        if self.session.options.login.is_some() { Grammar::Protocol } else { Grammar::Connection }
+    }
+
+    fn parse(&self, text: &str, grammar: Grammar) -> Result<Script> {
+        let SessionOptions { planning_limit, memory_limit, .. } = self.session.options;
+        if let Some(limit) = planning_limit.or(memory_limit)
+            && Script::memory_bytes(text) > limit.bytes()
+        {
+            let why = format!(
+                "the statement is too long for the memory limit of {} MiB: pass a list as one \
+                 parameter, or send fewer rows at once",
+                limit.bytes() >> 20
+            );
+            return Err(Error::sql(SqlState::ProgramLimitExceeded, why));
+        }
+        Script::parse(text, &self.dialect, grammar)
+    }
+
+    /// The statements with their values, in the connection's current time zone.
+    pub fn bind(&self, prepared: &Prepared, values: &Parameters) -> Result<BoundScript> {
+        if *prepared.script.dialect() == self.dialect {
+            return prepared.script.bind(values);
+        }
+        self.parse(prepared.script.text(), self.grammar())?.bind(values)
+    }
+
+    /// Prepares a script and executes it.
+    pub fn run(
+        &mut self,
+        script: &str,
+        values: &Parameters,
+        keep_waiting: &mut dyn FnMut() -> bool,
+    ) -> Result<Output> {
+        let prepared = self.prepare(script)?;
+        self.execute(&prepared, values, keep_waiting)
     }
 
     /// Runs the statements of a script until one fails. The result has the rows or the row count
@@ -113,24 +166,19 @@ impl Connection {
     /// call fails with `INTR`.
     pub fn execute(
         &mut self,
-        script: &str,
-        parameters: &Parameters,
+        prepared: &Prepared,
+        values: &Parameters,
         keep_waiting: &mut dyn FnMut() -> bool,
     ) -> Result<Output> {
-        if let Some(found) = self.repeat_lookup(script, parameters, self.names().topics.timeout) {
-            return Ok(found);
-        }
-        if let Some(adaptation) = Adaptation::of(self, script, parameters) {
-            return self.adapted_statements(script, &adaptation, keep_waiting);
-        }
-        parameters.apply(script, |bound| {
-            let statements = self.parse(bound)?;
-            let result = self.statements(&statements, keep_waiting)?;
-            if let [one] = &statements[..] {
-                self.remember_lookup(script, parameters, one);
+        if prepared.is_query() {
+            if !keep_waiting() {
+                return Err(interrupted());
             }
-            Ok(result)
-        })
+            let mut collector = Collector::new(&self.session, keep_waiting);
+            return self.query(prepared, values, &mut collector).and_then(|()| collector.finish());
+        }
+        let bound = self.bind(prepared, values)?;
+        self.statements(&bound.statements, keep_waiting).map_err(|e| bound.relocate(&e))
     }
 
     fn statements(
@@ -146,86 +194,62 @@ impl Connection {
         Ok(result)
     }
 
-    fn adapted_statements(
-        &mut self,
-        script: &str,
-        adaptation: &Adaptation<'_>,
-        keep_waiting: &mut dyn FnMut() -> bool,
-    ) -> Result<Output> {
-        // A SET in the script must not apply to the statements before it.
-        let dialect = self.dialect.clone();
-        let mut result = Output::default();
-        for at in 0..adaptation.statement_count() {
-            let output = adaptation.values(self, at)?.apply(script, |bound| {
-                let statements = parse::parse_connection_script(bound, &dialect)?;
-                check_all_end(&statements)?;
-                self.statement(&statements, at, keep_waiting)
-            })?;
-            result = followed_by(result, output);
-        }
-        Ok(result)
-    }
-
     /// Runs one query, and passes each batch of its rows on instead of keeping it. The first may be
     /// empty. The result has the row count and the warnings.
     pub fn stream(
         &mut self,
-        query: &str,
-        parameters: &Parameters,
+        query: &Prepared,
+        values: &Parameters,
         keep_waiting: &mut dyn FnMut() -> bool,
         each: &mut EachPart<'_>,
     ) -> Result<Output> {
-        parameters.apply(query, |bound| {
-            let statements = self.parse(bound)?;
-            check_all_end(&statements)?;
-            match &statements[..] {
-                [query] if query.statement.is_read() => {
-                    let collector = Collector::new(&self.session, keep_waiting);
-                    let each = &mut |part| each(part);
-                    self.collect_in(query, Collector { each: Some(each), ..collector })
-                }
-                _ => Err(Error::invalid_arg("only a single query can be streamed")),
-            }
-        })
+        let each = &mut |part| each(part);
+        let mut collector = Collector::new(&self.session, keep_waiting).passing_to(each);
+        self.query(query, values, &mut collector).and_then(|()| collector.finish())
+    }
+
+    /// Runs a script of one query that ends.
+    pub fn query(
+        &mut self,
+        prepared: &Prepared,
+        values: &Parameters,
+        sink: &mut dyn RowSink,
+    ) -> Result<()> {
+        if let Some(outcome) = self.planned_lookup(prepared, values, self.timeout(), sink) {
+            return outcome;
+        }
+
+        let bound = self.bind(prepared, values)?;
+        let outcome = check_all_end(&bound.statements).and_then(|()| match &bound.statements[..] {
+            [query] if query.statement.is_read() => self.read_as(query, Some(prepared), sink),
+            _ => Err(Error::invalid_arg("only a single query can be streamed")),
+        });
+        outcome.map_err(|e| bound.relocate(&e))
     }
 
     /// Runs a script that ends with a query with EMIT, and returns that query. It runs nothing of
     /// any other script.
     pub fn follow(
         &mut self,
-        script: &str,
-        parameters: &Parameters,
+        prepared: &Prepared,
+        values: &Parameters,
         keep_waiting: &mut dyn FnMut() -> bool,
     ) -> Result<Option<PushQuery>> {
-        parameters.apply(script, |bound| {
-            let statements = self.parse(bound)?;
-            let [earlier @ .., last @ Parsed { statement: Statement::Select(select), .. }] =
-                &statements[..]
-            else {
-                return Ok(None);
-            };
+        let bound = self.bind(prepared, values)?;
+        let [earlier @ .., last @ Parsed { statement: Statement::Select(select), .. }] =
+            &bound.statements[..]
+        else {
+            return Ok(None);
+        };
+        let mut follow = || {
             let warnings = self.statements(earlier, keep_waiting)?.warnings;
-
             let scope = self.session.resolve(last)?;
             let opened = self.session.open(select, &scope.catalog);
             let mut opened = opened.map_err(|e| last.position.annotate(&e))?;
             opened.add_warnings(&[warnings, scope.warnings].concat());
             Ok(Some(opened))
-        })
-    }
-
-    /// Enables [`Connection::repeat_lookup`] for a script that has run as `parsed`, if it is one.
-    #[doc(hidden)]
-    pub fn remember_lookup(&mut self, script: &str, parameters: &Parameters, parsed: &Parsed) {
-        if key_lookup(parsed).is_some() {
-            self.lookups.add(script, parameters);
-        }
-    }
-
-    /// Whether a script may be a lookup by its placeholders, if their values are bare literals.
-    #[doc(hidden)]
-    pub fn may_be_lookup(script: &str) -> bool {
-        crate::lookups::with_marks(script).is_some()
+        };
+        follow().map_err(|e| bound.relocate(&e))
     }
 
     #[doc(hidden)]
@@ -233,25 +257,52 @@ impl Connection {
         &mut self.session.options
     }
 
-    /// Answers a lookup that has run before, if it need not wait for a view. It parses nothing, so
-    /// it needs no large stack. None leaves the statement to [`Connection::execute`].
+    /// Answers a lookup that has a plan, if it need not wait for a view. It binds nothing, so it
+    /// needs no large stack. None leaves the statement to [`Connection::execute`].
     #[doc(hidden)]
-    pub fn repeat_lookup(
+    pub fn try_lookup(
         &self,
-        script: &str,
-        parameters: &Parameters,
+        prepared: &Prepared,
+        values: &Parameters,
         timeout: Duration,
     ) -> Option<Output> {
-        let found = self.current_lookup(&self.lookups.bind(script, parameters)?, timeout)?;
-        let mut keep_waiting = || true;
-        let mut collector = Collector::new(&self.session, &mut keep_waiting);
-        self.session.deliver(found, &mut collector).ok()?;
-        with_physical_rows(collector.output).ok()
+        let keep_waiting = &mut || true;
+        let mut collector = Collector::new(&self.session, keep_waiting);
+        self.planned_lookup(prepared, values, timeout, &mut collector)?.ok()?;
+        collector.finish().ok()
     }
 
-    fn current_lookup(&self, lookup: &Lookup, timeout: Duration) -> Option<StatementResult> {
-        let is_current = self.current_tables.get(&lookup.table) == Some(&CHANGES.load(SeqCst));
-        is_current.then(|| self.session.names.client.try_lookup(lookup, false, timeout))?
+    fn planned_lookup(
+        &self,
+        prepared: &Prepared,
+        values: &Parameters,
+        timeout: Duration,
+        sink: &mut dyn RowSink,
+    ) -> Option<Result<()>> {
+        let lookup = prepared.lookup.lock().clone()?;
+        let is_valid = *prepared.script.dialect() == self.dialect
+            && self.is_current(&lookup)
+            && prepared.script.check(values).is_ok();
+        is_valid.then(|| self.look_up(&lookup, values, false, timeout, sink))?
+    }
+
+    fn is_current(&self, lookup: &KeyLookup) -> bool {
+        self.current_tables.get(&lookup.table) == Some(&CHANGES.load(SeqCst))
+    }
+
+    /// None leaves the query to a scan.
+    fn look_up(
+        &self,
+        lookup: &KeyLookup,
+        values: &Parameters,
+        fresh: bool,
+        timeout: Duration,
+        sink: &mut dyn RowSink,
+    ) -> Option<Result<()>> {
+        let client = &self.names().client;
+        let (rows, warnings) = lookup.run(client, (values, &self.dialect), fresh, timeout)?;
+        sink.warnings(warnings);
+        Some(self.session.deliver(rows, &lookup.types, sink))
     }
 
     /// Fails if `load` would write rows to this name that INSERT would have checked or completed.
@@ -260,64 +311,55 @@ impl Connection {
         crate::change::check_load_target(self.names(), name)
     }
 
-    /// Runs a statement for each set of values. The rows of INSERT ... VALUES travel together,
-    /// unless DO UPDATE has parameters.
+    /// Runs an INSERT, UPDATE or DELETE for each set of values. The rows of INSERT ... VALUES travel
+    /// together, unless DO UPDATE has parameters.
     pub fn execute_many(
         &mut self,
-        statement: &str,
+        prepared: &Prepared,
         sets: &[Parameters],
         keep_waiting: &mut dyn FnMut() -> bool,
     ) -> Result<Output> {
-        let in_row = |number: usize, e: Error| {
-            e.reworded(format!("with the parameters of row {number}: {}", e.message()))
-        };
-        let (template, mut statements) = (Template::new(statement)?, Vec::<Parsed>::new());
-        for (parameters, number) in sets.iter().zip(1..) {
-            let parsed = template.apply(parameters, |text| one_change(self.parse(text)?));
-            let parsed = parsed.map_err(|e| in_row(number, e))?;
-            let apart = match statements.last_mut() {
-                Some(last) => merge_rows(last, parsed),
-                None => Some(parsed),
-            };
-            statements.extend(apart);
+        for (values, number) in sets.iter().zip(1..) {
+            prepared.script.check(values).map_err(|e| in_row(number, &e))?;
         }
 
-        let (mut total, is_merged) = (Output::default(), statements.len() < sets.len());
-        if is_merged {
-            let split = statements.into_iter().map(|s| without_repeated_keys(self.names(), s));
-            statements = split.collect::<Result<Vec<_>>>()?.into_iter().flatten().collect();
-        }
-        let mut count = 0;
-        for at in 0..statements.len() {
-            let output = self.statement(&statements[at..=at], 0, keep_waiting);
-            let output = output.map_err(|e| match (is_merged, count) {
-                (false, _) => in_row(at + 1, e),
-                (true, 0) => e,
-                (true, _) => e.reworded(format!(
-                    "{}. {count} of {} rows were written before, and need not be the first ones",
-                    e.message(),
-                    sets.len()
-                )),
-            })?;
-            count += output.row_count.unwrap_or(0);
+        let mut total = Output { row_count: Some(0), ..Output::default() };
+        for (values, number) in sets.iter().zip(1..) {
+            let bound = self.bind(prepared, values).map_err(|e| in_row(number, &e))?;
+            let [parsed @ Parsed { statement: Statement::Change(change), .. }] =
+                &bound.statements[..]
+            else {
+                let why = "only one INSERT, UPDATE or DELETE can take many sets of parameters";
+                return Err(Error::invalid_arg(why));
+            };
+
+            if sets.len() > 1 && prepared.script.statements().is_some() && change.inserts_alike() {
+                let checked = self.names().check_only_reads_temporaries(&parsed.statement);
+                let inserted = checked
+                    .and_then(|()| Execution::new(self, change, keep_waiting).insert_all(sets));
+                return inserted.map_err(|e| parsed.position.annotate(&e));
+            }
+
+            let output = self.statement(&bound.statements, 0, keep_waiting);
+            let output = output.map_err(|e| in_row(number, &bound.relocate(&e)))?;
+            total.row_count = total.row_count.zip(output.row_count).map(|(a, b)| a + b);
             total.warnings.extend(output.warnings);
         }
-        Ok(Output { row_count: Some(count), ..total })
+        Ok(total)
     }
 
     /// Starts a continuous query. It needs no EMIT.
-    pub fn subscribe(&self, query: &str, parameters: &Parameters) -> Result<PushQuery> {
-        parameters.apply(query, |query| {
-            let statements = parse::parse_script(&self.with_dialect(query), Grammar::Application)?;
-            let [parsed @ Parsed { statement: Statement::Select(select), .. }] = &statements[..]
-            else {
-                return Err(Error::invalid_arg("a subscription takes one SELECT"));
-            };
-
+    pub fn subscribe(&self, query: &str, values: &Parameters) -> Result<PushQuery> {
+        let bound = self.parse(query, Grammar::Application)?.bind(values)?;
+        let [parsed @ Parsed { statement: Statement::Select(select), .. }] = &bound.statements[..]
+        else {
+            return Err(Error::invalid_arg("a subscription takes one SELECT"));
+        };
+        let open = || {
             // A view that is only behind delivers its changes later.
-            let (mut scope, names) = (self.session.resolve(parsed)?, &self.session.names);
+            let mut scope = self.session.resolve(parsed)?;
             if scope.warnings.extract_if(.., |notice| notice.is_stale()).count() > 0 {
-                names.client.check_running(&scope.topics(), names.topics.timeout)?;
+                self.names().client.check_running(&scope.topics(), self.timeout())?;
             }
 
             let opened = self.session.open(select, &scope.catalog);
@@ -325,45 +367,101 @@ impl Connection {
             opened.add_warnings(&scope.warnings);
             opened.require_sources();
             Ok(opened)
-        })
+        };
+        open().map_err(|e| bound.relocate(&e))
     }
 
     /// Runs a statement that [`Statement::is_read`].
     pub fn read(&mut self, parsed: &Parsed, sink: &mut dyn RowSink) -> Result<()> {
+        self.read_as(parsed, None, sink)
+    }
+
+    /// `prepared` is the script of this statement alone, which then keeps the plan of a lookup.
+    fn read_as(
+        &mut self,
+        parsed: &Parsed,
+        prepared: Option<&Prepared>,
+        sink: &mut dyn RowSink,
+    ) -> Result<()> {
         self.names().check_only_reads_temporaries(&parsed.statement)?;
-        let (client, timeout) = (&self.session.names.client, self.session.names.topics.timeout);
-        let (lookup, changes) = (key_lookup(parsed), CHANGES.load(SeqCst));
-        if let Some(found) = lookup.as_ref().and_then(|l| self.current_lookup(l, timeout)) {
-            return self.session.deliver(found, sink);
-        } else if matches!(parsed.statement, Statement::Show(Show::Tables)) {
+        if matches!(parsed.statement, Statement::Show(Show::Tables)) {
             return sink.listing(["name", "what"], information_schema::tables(self.names())?);
         }
 
+        let changes = CHANGES.load(SeqCst);
+        let timeout = self.timeout();
+        let with_system = self.session.with_system(parsed)?;
+        let parsed = with_system.as_ref().unwrap_or(parsed);
+        let scope = self.session.resolve_names(parsed)?;
+        let adapted = with_adapted_values(parsed, &scope)?;
+        let parsed = adapted.as_ref().unwrap_or(parsed);
+
+        // The plan has the values as constants.
+        let lookup = self.plan_lookup(parsed, prepared, &scope);
+        let none = &Parameters::new();
+        if let Some(lookup) = lookup.as_ref().filter(|lookup| self.is_current(lookup))
+            && let Some(outcome) = self.look_up(lookup, none, false, timeout, sink)
+        {
+            return outcome;
+        }
+
+        let client = &self.names().client;
         let mut await_writers = |topics: &BTreeSet<String>| {
             client.await_current(topics, timeout, &mut || sink.wants_more())
         };
-        let scope = self.session.resolve_with(parsed, &mut await_writers)?;
+        let scope = self.session.admit(parsed, scope, &mut await_writers)?;
 
-        // A topic or a temporary declaration may hide the cluster's table.
-        let is_stored = scope.relations.iter().all(|relation| relation.origin == Origin::Cluster);
         let is_current = scope.warnings.iter().all(|notice| notice.kind == NoticeKind::Incomplete);
-        if let Some(lookup) = lookup.filter(|_| is_stored && is_current)
-            && let Some(found) = client.try_lookup(&lookup, true, timeout)
+        if let Some(lookup) = lookup.filter(|_| is_current)
+            && let Some(outcome) = self.look_up(&lookup, none, true, timeout, sink)
         {
             self.current_tables.insert(lookup.table, changes);
-            return self.session.deliver(found, sink);
+            return outcome;
         }
+
         if let Statement::Describe(name) = &parsed.statement {
             let provenance = scope.provenance(name).map(Notice::from);
             sink.warnings(scope.warnings.iter().cloned().chain(provenance).collect());
             // An undeclared topic has the types with which a query reads it.
-            let select = self.parse(&format!("DESCRIBE SELECT * FROM {}", parse::quoted(name)))?;
+            let select =
+                crate::parse_script(&format!("DESCRIBE SELECT * FROM {}", parse::quoted(name)))?;
             let catalog = self.session.resolve(&select[0])?.catalog;
             let columns = information_schema::describe(&catalog, name);
             return sink
                 .listing(["column", "type"], columns.map_err(|e| parsed.position.annotate(&e))?);
         }
         self.session.read(parsed, &scope, sink)
+    }
+
+    /// Plans a lookup for the statement's values. If there is a plan for any values, `prepared`
+    /// keeps it.
+    fn plan_lookup(
+        &self,
+        parsed: &Parsed,
+        prepared: Option<&Prepared>,
+        scope: &Scope,
+    ) -> Option<KeyLookup> {
+        let Statement::OneOff { query, describes: false } = &parsed.statement else { return None };
+        // A topic or a temporary declaration may hide the cluster's table.
+        let [relation] = &scope.relations[..] else { return None };
+        if relation.origin != Origin::Cluster || !query.may_be_lookup() {
+            return None;
+        }
+
+        let catalog = &scope.catalog;
+        let prepared = prepared.filter(|known| *known.script.dialect() == self.dialect);
+        let plan = || {
+            let lookup = KeyLookup::of(&wellhead_sql::bind(query, catalog, Mode::OneOff)?, catalog);
+            if let Some((lookup, prepared)) = lookup.as_ref().zip(prepared) {
+                prepared.plan_lookup(lookup.revision, catalog);
+            }
+            Ok(lookup)
+        };
+        with_large_stack(plan).ok()?
+    }
+
+    fn timeout(&self) -> Duration {
+        self.names().topics.timeout
     }
 
     #[doc(hidden)]
@@ -395,11 +493,6 @@ impl Connection {
         &mut self.session.names
     }
 
-    pub(crate) fn keyed_store(&mut self, topic: &str) -> Result<EventStore> {
-        let topics = &self.session.names.topics;
-        self.stores.get(&topics.admin, topic, topics.timeout)
-    }
-
     /// Runs `script[at]`. An edit takes the new definitions of its dependents from the script.
     pub fn statement(
         &mut self,
@@ -428,9 +521,9 @@ impl Connection {
                 self.names_mut().drop_temporary(*kind, name, *delete_topic).map_err(positioned)
             }
             Statement::Change(change) => {
-                let execution =
-                    Execution { connection: self, change, keep_waiting, warnings: Vec::new() };
-                execution.run().map_err(positioned)
+                let adapted = self.adapted_change(change).map_err(positioned)?;
+                let change = adapted.as_ref().unwrap_or(change);
+                Execution::new(self, change, keep_waiting).run().map_err(positioned)
             }
             read if read.is_read() => self.collect(parsed, keep_waiting),
             _ => Ok(of_change(names.execute_stored(script, at, names.topics.timeout)?)),
@@ -442,19 +535,14 @@ impl Connection {
         parsed: &Parsed,
         keep_waiting: &mut dyn FnMut() -> bool,
     ) -> Result<Output> {
-        self.collect_in(parsed, Collector::new(&self.session, keep_waiting))
-    }
-
-    fn collect_in(&mut self, parsed: &Parsed, mut collector: Collector<'_, '_>) -> Result<Output> {
+        let mut collector = Collector::new(&self.session, keep_waiting);
         self.read(parsed, &mut collector)?;
-        let Collector { mut output, is_cut: false, .. } = collector else {
-            return Err(interrupted());
-        };
+        let mut output = collector.finish()?;
         if let Statement::Describe(_) = parsed.statement {
             // Its last note says where the schema comes from, which is no reason for a warning.
             output.message = output.warnings.pop().map_or_default(|note| note.text);
         }
-        with_physical_rows(output)
+        Ok(output)
     }
 }
 
@@ -470,31 +558,22 @@ fn check_all_end(script: &[Parsed]) -> Result<()> {
     })
 }
 
-fn one_change(statements: Vec<Parsed>) -> Result<Parsed> {
-    match <[Parsed; 1]>::try_from(statements) {
-        Ok([one @ Parsed { statement: Statement::Change(_), .. }]) => Ok(one),
-        _ => Err(Error::invalid_arg(
-            "only one INSERT, UPDATE or DELETE can take many sets of parameters",
-        )),
-    }
+pub(crate) fn in_row(number: usize, e: &Error) -> Error {
+    e.reworded(format!("with the parameters of row {number}: {}", e.message()))
 }
 
-/// Adds the rows of INSERT ... VALUES to those of the first. Returns a statement that differs
-/// in more than its rows.
-fn merge_rows(first: &mut Parsed, mut next: Parsed) -> Option<Parsed> {
-    let (Statement::Change(first), Statement::Change(change)) =
-        (&mut first.statement, &mut next.statement)
-    else {
-        return Some(next);
+/// None unless the query has values that take the types of their places.
+fn with_adapted_values(parsed: &Parsed, scope: &Scope) -> Result<Option<Parsed>> {
+    let Statement::OneOff { query, .. } = &parsed.statement else { return Ok(None) };
+    let values = &query.annotations.parameters;
+    let Some(describer) = Describer::adapting(values).filter(|_| scope.missing.is_empty()) else {
+        return Ok(None);
     };
-    match (&mut first.action, &mut change.action) {
-        (
-            Action::Insert { rows: NewRows::Values(rows), on_conflict, .. },
-            Action::Insert { rows: NewRows::Values(more), on_conflict: other, .. },
-        ) if on_conflict == other => rows.append(more),
-        _ => return Some(next),
-    }
-    None
+    let adapted = with_large_stack(move || {
+        describer.query(query, &scope.catalog, &|_, _| None)?;
+        describer.into_adapted(values)
+    });
+    Ok(Some(parsed.with_values(&adapted?)))
 }
 
 fn of_change(result: StatementResult) -> Output {
@@ -507,83 +586,4 @@ fn followed_by(earlier: Output, last: Output) -> Output {
     let messages: Vec<_> = messages.into_iter().filter(|text| !text.is_empty()).collect();
     let warnings = [earlier.warnings, last.warnings].concat();
     Output { message: messages.join("\n"), warnings, ..last }
-}
-
-/// Gives each column a type whose physical values it has. DataFusion returns some dates as text.
-fn with_physical_rows(mut output: Output) -> Result<Output> {
-    let Some(schema) = output.chunks.first().map(|chunk| chunk.schema.clone()) else {
-        return Ok(output);
-    };
-    let mut fields = schema.fields().to_vec();
-    if output.types.is_empty() {
-        output.types = fields.iter().map(|field| SqlType::from(&field.ty)).collect();
-    }
-    debug_assert_eq!(output.types.len(), fields.len());
-
-    let mut dates = Vec::new();
-    for (at, (field, ty)) in fields.iter_mut().zip(&mut output.types).enumerate() {
-        if *ty == SqlType::Date && field.ty == Type::String {
-            dates.push((at, Bound::new(&col(&field.name).cast(Type::Timestamp), &schema)?));
-            field.ty = Type::Timestamp;
-        } else if field.ty != ty.physical() || matches!(ty, SqlType::Null | SqlType::Opaque(_)) {
-            *ty = SqlType::from(&field.ty);
-        }
-    }
-
-    let physical = Schema::new(fields, 0)?;
-    for chunk in &mut output.chunks {
-        let mut columns = chunk.columns.clone();
-        for (at, parse) in &dates {
-            columns[*at] = parse.eval(chunk)?;
-        }
-        *chunk = chunk.replace(physical.clone(), columns);
-    }
-    output.row_count = Some(output.chunks.iter().map(|chunk| chunk.len() as u64).sum());
-    Ok(output)
-}
-
-/// Collects a result, and remembers whether the caller has cut it short.
-struct Collector<'a, 'e> {
-    output: Output,
-    /// Gets the rows, which the output then only counts.
-    each: Option<&'e mut EachPart<'e>>,
-    keep_waiting: &'a mut dyn FnMut() -> bool,
-    is_cut: bool,
-    budget: RowBudget,
-}
-
-impl<'a> Collector<'a, '_> {
-    fn new(session: &Session, keep_waiting: &'a mut dyn FnMut() -> bool) -> Self {
-        let budget = RowBudget::new(session.options.memory_limit);
-        Collector { output: Output::default(), each: None, keep_waiting, is_cut: false, budget }
-    }
-}
-
-impl RowSink for Collector<'_, '_> {
-    fn rows(&mut self, chunk: &Chunk) -> Result<()> {
-        let Some(each) = &mut self.each else {
-            self.budget.charge(chunk)?;
-            return self.output.rows(chunk);
-        };
-        *self.output.row_count.get_or_insert(0) += chunk.len() as u64;
-        let (chunks, types) = (vec![chunk.clone()], self.output.types.clone());
-        each(with_physical_rows(Output { chunks, types, ..Output::default() })?)
-    }
-
-    fn message(&mut self, text: String) -> Result<()> {
-        self.output.message(text)
-    }
-
-    fn warnings(&mut self, warnings: Vec<Notice>) {
-        self.output.warnings(warnings);
-    }
-
-    fn wants_more(&mut self) -> bool {
-        self.is_cut |= !(self.keep_waiting)();
-        !self.is_cut
-    }
-
-    fn set_types(&mut self, types: &[SqlType]) {
-        self.output.types = types.to_vec();
-    }
 }

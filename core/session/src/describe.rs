@@ -5,7 +5,7 @@ use crate::information_schema::declared_columns;
 use wellhead_base::Result;
 use wellhead_sql::syntax::{Action, Change, NewRows, Parsed, Query, Statement};
 use wellhead_sql::typing::postgres::Target;
-use wellhead_sql::{Describer, NamedTarget, SqlType};
+use wellhead_sql::{Describer, NamedTarget, SqlType, with_large_stack};
 
 /// The column of a result that is a text, with a row for each line.
 const TEXT_COLUMN: &str = "QUERY PLAN";
@@ -27,14 +27,7 @@ impl Connection {
         parsed: &Parsed,
         parameters: Vec<Option<Target>>,
     ) -> Result<Description> {
-        self.describe_with(parsed, Describer::new(parameters))
-    }
-
-    pub(crate) fn describe_with(
-        &mut self,
-        parsed: &Parsed,
-        describer: Describer,
-    ) -> Result<Description> {
+        let describer = Describer::new(parameters);
         let text = SqlType::String;
         let columns = match &parsed.statement {
             Statement::OneOff { query, describes: false } if query.explains() => self
@@ -56,10 +49,25 @@ impl Connection {
         Ok(Description { parameters: describer.into_parameters(), columns })
     }
 
+    /// None unless the change has values that take the types of their places.
+    pub(crate) fn adapted_change(&self, change: &Change) -> Result<Option<Box<Change>>> {
+        let values = &change.text.parameters;
+        let Some(describer) = Describer::adapting(values) else { return Ok(None) };
+        let parameters = with_large_stack(move || {
+            self.describe_change(&describer, change)?;
+            describer.into_adapted(values)
+        })?;
+        let mut adapted = Box::new(change.clone());
+        adapted.text.parameters = parameters;
+        Ok(Some(adapted))
+    }
+
     fn describe_query(&self, describer: &Describer, query: &Query) -> Result<Vec<NamedTarget>> {
         let statement = Statement::OneOff { query: query.clone(), describes: true };
         let parsed = Parsed { statement, text: String::new(), position: query.position };
+        let parsed = self.session.with_system(&parsed)?.unwrap_or(parsed);
         let catalog = self.session.resolve(&parsed)?.catalog;
+        let query = parsed.statement.query().expect("it is a query");
 
         let tables = catalog.entries().map(|entry| &entry.name);
         let tables = tables.filter(|name| catalog.declaration(name).is_some());
@@ -73,9 +81,11 @@ impl Connection {
     }
 
     fn describe_change(&self, describer: &Describer, change: &Change) -> Result<Vec<NamedTarget>> {
-        let query = match &change.action {
+        let query = match &*change.action {
             Action::Create { rows, .. } => {
-                return self.describe_query(describer, rows).map(|_| Vec::new());
+                return self
+                    .describe_query(describer, &change.with_values(rows))
+                    .map(|_| Vec::new());
             }
             Action::Insert { rows: NewRows::Query(query), .. } => Some(&**query),
             Action::Insert { .. } => None,
@@ -90,7 +100,9 @@ impl Connection {
         let table: Vec<_> = columns.map(|column| (column.name, column.target)).collect();
 
         describer.assignments(change, &table);
-        query.map(|query| self.describe_query(describer, query)).transpose()?;
+        query
+            .map(|query| self.describe_query(describer, &change.with_values(query)))
+            .transpose()?;
         describer.change(change, &table)
     }
 }

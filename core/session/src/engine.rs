@@ -1,17 +1,17 @@
 //! The interface of the engine for one-off queries, which is optional.
 
+use arrow_array::ArrayRef;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use wellhead_base::{Error, Result};
+use wellhead_expr::Schema;
+use wellhead_expr::logical::SqlType;
 use wellhead_expr::notice::Notice;
-use wellhead_streams::Schema;
-use wellhead_streams::array::ArrayRef;
-use wellhead_streams::logical::SqlType;
-use wellhead_streams::sql::memory::MemoryLimit;
-use wellhead_streams::sql::{Catalog, OneOffQuery};
+use wellhead_streams_sql::memory::MemoryLimit;
+use wellhead_streams_sql::{Catalog, OneOffQuery};
 
 /// An engine for one-off queries.
-pub trait Engine: Send {
+pub trait Engine: Send + Sync {
     /// The query plan as text.
     fn explain(&self, q: &OneOffQuery, catalog: &Catalog) -> Result<String>;
     /// Starts a query. `catalog` declares the topics' columns.
@@ -22,7 +22,7 @@ pub trait Engine: Send {
     ) -> Result<Box<dyn ResultStream + 'a>>;
 }
 /// The streamed result of a query.
-pub trait ResultStream {
+pub trait ResultStream: Send {
     fn schema(&self) -> Arc<Schema>;
     /// The SQL types of the columns. In `schema`, a date is text.
     #[doc(hidden)]

@@ -2,13 +2,13 @@
 
 use crate::namespace::Namespace;
 use crate::scope::Scope;
+use arrow_array::Array;
 use std::any::Any;
 use std::sync::Arc;
 use wellhead_base::{Error, Result, SqlState};
+use wellhead_expr::chunk::Chunk;
 use wellhead_sql::syntax::Statement;
-use wellhead_streams::Chunk;
-use wellhead_streams::array::Array;
-use wellhead_streams::sql::memory::MemoryLimit;
+use wellhead_streams_sql::memory::MemoryLimit;
 
 /// Accepts or refuses each query once its names are resolved, including those that a change runs.
 /// A session with a guard takes no name for a file.

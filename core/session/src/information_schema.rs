@@ -1,87 +1,24 @@
-//! The views `information_schema.tables` and `information_schema.columns`, and a connection's SHOW
-//! TABLES and DESCRIBE.
+//! The tables that PostgreSQL's catalog shows, and a connection's SHOW TABLES and DESCRIBE.
 //!
-//! They list the cluster's catalog and the topics that have a stored schema, in the schema
-//! `public`.
+//! They list the cluster's catalog and the topics that have a stored schema.
 
 use crate::namespace::Namespace;
-use crate::topics::Topics;
 use wellhead_base::Result;
-use wellhead_sql::Postgres;
+use wellhead_expr::logical::SqlType;
+use wellhead_formats::topic_schema;
 use wellhead_sql::parse::parse_constraints;
-use wellhead_sql::syntax::Constraints;
+use wellhead_sql::syntax::{Constraints, Kind};
+use wellhead_sql::system::{Column, Table, TableKind};
 use wellhead_sql::typing::postgres::{Modifier, Target, type_name};
-use wellhead_streams::logical::SqlType;
-use wellhead_streams::sql::{Catalog, Kind};
-use wellhead_streams::{Scalar, topic_schema};
-
-/// A name that a query can read by a known schema.
-pub struct Listed {
-    pub name: String,
-    /// `table`, `stream`, `topic`, `view` or `materialized view`.
-    pub what: &'static str,
-    pub columns: Vec<ListedColumn>,
-    /// The columns of a declared primary key.
-    pub key: Vec<String>,
-    /// The condition of each CHECK.
-    pub checks: Vec<String>,
-}
-
-pub struct ListedColumn {
-    pub name: String,
-    pub target: Target,
-    pub is_nullable: bool,
-    pub default: Option<String>,
-}
-
-/// The query of such a view, with the rows that it has now. None for any other name.
-pub(crate) fn definition(name: &str, catalog: &Catalog, topics: &Topics) -> Result<Option<String>> {
-    let text = |text: &str| Scalar::from(text).to_string();
-    let (header, rows): (&str, Vec<String>) = match name.to_ascii_lowercase().as_str() {
-        "information_schema.tables" => {
-            let row = |table: Listed| {
-                format!(
-                    "{}, {}",
-                    text(&table.name),
-                    text(if table.what.ends_with("view") { "VIEW" } else { "BASE TABLE" })
-                )
-            };
-            ("table_name, table_type", list(catalog, topics)?.into_iter().map(row).collect())
-        }
-        "information_schema.columns" => {
-            let mut rows = Vec::new();
-            for table in list(catalog, topics)? {
-                for (column, position) in table.columns.iter().zip(1..) {
-                    let ty = declared_type_name(&column.target);
-                    let ty = if ty.ends_with("[]") { "ARRAY" } else { &ty };
-                    let nullable = if column.is_nullable { "YES" } else { "NO" };
-                    let [table, column, nullable, ty] =
-                        [table.name.as_str(), &column.name, nullable, ty].map(text);
-                    rows.push(format!("{table}, {column}, {position}, {nullable}, {ty}"));
-                }
-            }
-            ("table_name, column_name, ordinal_position, is_nullable, data_type", rows)
-        }
-        _ => return Ok(None),
-    };
-
-    // VALUES needs a row, which also gives the columns their types.
-    let blank = header.split(", ").map(|name| if name == "ordinal_position" { "0" } else { "''" });
-    let rows = [vec![blank.collect::<Vec<_>>().join(", ")], rows].concat().join("), (");
-    Ok(Some(format!(
-        "SELECT 'wellhead' AS table_catalog, 'public' AS table_schema, * \
-         FROM (VALUES ({rows})) AS listed ({header}) WHERE table_name <> ''{}",
-        Postgres::default().clause()
-    )))
-}
+use wellhead_streams_sql::Catalog;
 
 /// The rows of SHOW TABLES: everything that a query can read by a known schema.
 pub(crate) fn tables(names: &Namespace) -> Result<Vec<(String, String)>> {
-    let mut all = list(&names.cluster_catalog()?, &names.topics)?;
+    let mut all = list(names)?;
     all.retain(|table| !names.is_temporary(&table.name));
-    let mut rows: Vec<_> = all.into_iter().map(|t| (t.name, t.what.to_owned())).collect();
+    let mut rows: Vec<_> = all.into_iter().map(|t| (t.name, t.kind.name().to_owned())).collect();
     for name in names.declared.entries().map(|entry| &entry.name) {
-        rows.push((name.clone(), format!("temporary {}", kind_of(&names.declared, name)?)));
+        rows.push((name.clone(), format!("temporary {}", kind_of(&names.declared, name)?.name())));
     }
     rows.sort();
     Ok(rows)
@@ -136,11 +73,11 @@ fn primary_key(catalog: &Catalog, name: &str) -> Result<Vec<String>> {
 }
 
 /// The columns of `SELECT *`, with what their declaration says.
-pub(crate) fn declared_columns(catalog: &Catalog, name: &str) -> Result<Vec<ListedColumn>> {
+pub(crate) fn declared_columns(catalog: &Catalog, name: &str) -> Result<Vec<Column>> {
     let (declared, key) = (constraints(catalog, name)?, primary_key(catalog, name)?);
     let listed = |(name, ty): (String, SqlType)| {
         let rules = declared.columns.iter().find(|rules| rules.name == name);
-        ListedColumn {
+        Column {
             target: declared_target(&declared, &name, ty),
             is_nullable: !rules.is_some_and(|rules| rules.is_required) && !key.contains(&name),
             default: rules.and_then(|rules| Some(rules.default.as_ref()?.to_string())),
@@ -152,35 +89,37 @@ pub(crate) fn declared_columns(catalog: &Catalog, name: &str) -> Result<Vec<List
 }
 
 /// The cluster's catalog, and the topics that have a stored schema.
-pub fn list(catalog: &Catalog, topics: &Topics) -> Result<Vec<Listed>> {
+pub(crate) fn list(names: &Namespace) -> Result<Vec<Table>> {
+    let catalog = &names.cluster_catalog()?;
+    let topics = &names.topics;
     let mut all = Vec::new();
     for name in catalog.entries().map(|entry| &entry.name) {
-        let what = kind_of(catalog, name)?;
+        let kind = kind_of(catalog, name)?;
         let (columns, key) = (declared_columns(catalog, name)?, primary_key(catalog, name)?);
         let checks = constraints(catalog, name)?.checks.into_iter().map(|(text, _)| text).collect();
-        all.push(Listed { name: name.clone(), what, columns, key, checks });
+        all.push(Table { name: name.clone(), kind, columns, key, checks });
     }
 
     for (name, _) in topics.list()?.into_iter().filter(|(name, _)| !catalog.contains(name)) {
         if let Some(schema) = topic_schema::fetch(&topics.admin, &name, topics.timeout)? {
-            let columns = schema.columns().into_iter().map(|column| ListedColumn {
+            let columns = schema.columns().into_iter().map(|column| Column {
                 name: column.name.clone(),
                 target: column.ty.clone().into(),
                 is_nullable: true,
                 default: None,
             });
             let (columns, key, checks) = (columns.collect(), Vec::new(), Vec::new());
-            all.push(Listed { name, what: "topic", columns, key, checks });
+            all.push(Table { name, kind: TableKind::Topic, columns, key, checks });
         }
     }
     Ok(all)
 }
 
-fn kind_of(catalog: &Catalog, name: &str) -> Result<&'static str> {
+fn kind_of(catalog: &Catalog, name: &str) -> Result<TableKind> {
     Ok(match catalog.find(name)?.1 {
-        _ if catalog.definition_of(name).is_some_and(|d| d.is_view) => "view",
-        _ if catalog.is_query_result(name) => "materialized view",
-        Kind::Stream if !catalog.is_materialized_view(name) => "stream",
-        _ => "table",
+        _ if catalog.definition_of(name).is_some_and(|d| d.is_view) => TableKind::View,
+        _ if catalog.is_query_result(name) => TableKind::MaterializedView,
+        Kind::Stream if !catalog.is_materialized_view(name) => TableKind::Stream,
+        _ => TableKind::Table,
     })
 }

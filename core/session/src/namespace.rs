@@ -10,9 +10,9 @@ use std::time::Duration;
 use wellhead_base::{Code, Result};
 use wellhead_client::Admin;
 use wellhead_expr::notice::Notice;
+use wellhead_formats::registry;
 use wellhead_sql::syntax::{Parsed, Statement};
-use wellhead_streams::registry;
-use wellhead_streams::sql::Catalog;
+use wellhead_streams_sql::Catalog;
 
 /// Waits for the queries that feed these topics, and returns the warnings for their reader.
 pub(crate) type AwaitWriters<'a> = dyn FnMut(&BTreeSet<String>) -> Result<Vec<Notice>> + 'a;
@@ -47,9 +47,18 @@ impl Namespace {
 
     /// The stored streams, tables and views. Brokers without stored queries have none.
     pub fn cluster_catalog(&self) -> Result<Catalog> {
+        self.cluster_catalog_of(None)
+    }
+
+    /// Whether the cluster's catalog has a stream, table or view of this name.
+    pub(crate) fn is_stored(&self, name: &str) -> Result<bool> {
+        Ok(self.cluster_catalog_of(Some([name.to_owned()].into()))?.name_of(name).is_some())
+    }
+
+    fn cluster_catalog_of(&self, names: Option<BTreeSet<String>>) -> Result<Catalog> {
         let own = self.declared.registry.as_deref();
         let registry = own.or((!self.uses_cluster_registry).then_some(""));
-        let mut catalog = match self.client.catalog(registry, self.topics.timeout) {
+        let mut catalog = match self.client.catalog_of(names, registry, self.topics.timeout) {
             Err(e) if matches!(e.code, Code::UNSUPPORTED_FEATURE | Code::UNSUPPORTED_VERSION) => {
                 Catalog::new()
             }
@@ -66,24 +75,33 @@ impl Namespace {
         statement: &Statement,
         is_external: &dyn Fn(&str) -> bool,
     ) -> Result<Scope> {
-        self.resolve_with(statement, is_external, &mut |topics| self.prepare_read(topics))
+        let mut scope = self.resolve_names(statement, is_external)?;
+        self.await_inputs(statement, &mut scope, &mut |topics| self.prepare_read(topics))?;
+        Ok(scope)
     }
 
     pub(crate) fn prepare_read(&self, topics: &BTreeSet<String>) -> Result<Vec<Notice>> {
         Ok(self.client.prepare_read(topics, self.topics.timeout))
     }
 
-    pub(crate) fn resolve_with(
+    pub(crate) fn resolve_names(
         &self,
         statement: &Statement,
         is_external: &dyn Fn(&str) -> bool,
-        await_writers: &mut AwaitWriters<'_>,
     ) -> Result<Scope> {
-        let load_cluster = || self.cluster_catalog();
+        let load_cluster = |names| self.cluster_catalog_of(names);
         let mut resolver = Resolver::new(self.declared.clone(), &load_cluster, &self.topics);
         resolver.is_external = is_external;
-        let mut scope = resolver.resolve(statement)?;
+        resolver.resolve(statement)
+    }
 
+    /// Adds the warnings about the relations that a statement reads. A one-off query waits for them.
+    pub(crate) fn await_inputs(
+        &self,
+        statement: &Statement,
+        scope: &mut Scope,
+        await_writers: &mut AwaitWriters<'_>,
+    ) -> Result<()> {
         let (topics, timeout) = (scope.topics(), self.topics.timeout);
         let is_stored = scope.relations.iter().any(|relation| relation.origin == Origin::Cluster);
         scope.warnings.extend(match statement {
@@ -94,9 +112,9 @@ impl Namespace {
             }
             _ => Vec::new(),
         });
-        let expired = self.expired_row_warnings(statement, &scope);
+        let expired = self.expired_row_warnings(statement, scope);
         scope.warnings.extend(expired.into_iter().map(Notice::from));
-        Ok(scope)
+        Ok(())
     }
 
     /// Has the cluster execute `script[at]`. An edit takes its dependents from the script.

@@ -5,13 +5,13 @@ use crate::topics::Topics;
 use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
+use wellhead_expr::Schema;
+use wellhead_expr::chunk::Chunk;
+use wellhead_expr::logical::SqlType;
 use wellhead_expr::notice::Notice;
 use wellhead_sql::syntax::{self, Statement};
-use wellhead_streams::logical::SqlType;
 use wellhead_streams::run::{DroppedRecords, Query, Until};
-use wellhead_streams::sql::{Catalog, QueryResult};
-use wellhead_streams::{Chunk, Schema};
-use wellhead_streams_sql::{Executed, execute};
+use wellhead_streams_sql::{Catalog, Executed, QueryResult, execute};
 
 pub struct PushQuery {
     query: Query,

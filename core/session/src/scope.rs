@@ -1,20 +1,18 @@
 //! Resolves the names of one statement. The order is: declarations, the cluster's catalog, topics.
 
-use crate::information_schema;
 use crate::origin::Origin;
 use crate::topics::{Topics, Usage};
 use std::collections::{BTreeSet, VecDeque};
 use wellhead_base::ids::topic_name_valid;
 use wellhead_base::props::nearest;
 use wellhead_base::{Error, Result, SqlState};
+use wellhead_expr::expr::Scalar;
 use wellhead_expr::notice::Notice;
+use wellhead_formats::topic_schema::TopicSchema;
 use wellhead_sql::syntax::{Statement, option};
 use wellhead_sql::{is_postgres, parse_definition};
-use wellhead_streams::Scalar;
-use wellhead_streams::plan::Source;
-use wellhead_streams::sql::{Catalog, Position, names};
-use wellhead_streams::topic_schema::TopicSchema;
-use wellhead_streams_sql::inputs;
+use wellhead_streams_plan::Source;
+use wellhead_streams_sql::{Catalog, Position, inputs, names};
 
 /// A relation that a statement reads.
 #[non_exhaustive]
@@ -38,12 +36,19 @@ pub struct Scope {
     pub warnings: Vec<Notice>,
 }
 
+/// Returns the cluster's definitions of these names (None: of all), and of what their views read.
+type LoadDefinitions<'a> = dyn Fn(Option<BTreeSet<String>>) -> Result<Catalog> + 'a;
+
 /// Builds a [`Scope`]. It sends no request for a name that is declared.
 pub struct Resolver<'a> {
     scope: Scope,
     topics: &'a Topics,
-    load_cluster: &'a dyn Fn() -> Result<Catalog>,
-    cluster: Option<Catalog>,
+    load_cluster: &'a LoadDefinitions<'a>,
+    /// The definitions that were loaded, and the names for which they were requested.
+    cluster: Catalog,
+    requested: BTreeSet<String>,
+    /// The names that are yet to be resolved.
+    pending: VecDeque<(String, Position)>,
     usage: Usage,
     /// The sources of the stored query that the statement repeats.
     pub running: &'a [Source],
@@ -54,7 +59,7 @@ pub struct Resolver<'a> {
 impl<'a> Resolver<'a> {
     pub fn new(
         declared: Catalog,
-        load_cluster: &'a dyn Fn() -> Result<Catalog>,
+        load_cluster: &'a LoadDefinitions<'a>,
         topics: &'a Topics,
     ) -> Resolver<'a> {
         let scope = Scope { catalog: declared, ..Scope::default() };
@@ -63,7 +68,9 @@ impl<'a> Resolver<'a> {
             scope,
             topics,
             load_cluster,
-            cluster: None,
+            cluster: Catalog::new(),
+            requested: BTreeSet::new(),
+            pending: VecDeque::new(),
             usage,
             running: &[],
             is_external: &|_| false,
@@ -73,7 +80,7 @@ impl<'a> Resolver<'a> {
     pub fn resolve(mut self, statement: &Statement) -> Result<Scope> {
         self.usage.is_continuous = !matches!(statement, Statement::OneOff { .. });
         self.usage.reads_microseconds = statement.query().is_some();
-        let mut pending = VecDeque::from(match statement {
+        self.pending = VecDeque::from(match statement {
             Statement::Describe(name) => vec![(name.clone(), Position::default())],
             _ => inputs(statement),
         });
@@ -82,27 +89,24 @@ impl<'a> Resolver<'a> {
             self.add_defined(into)?;
         }
         let (mut seen, mut undeclared) = (BTreeSet::new(), Vec::new());
-        while let Some((name, position)) = pending.pop_front() {
+        while let Some((name, position)) = self.pending.pop_front() {
             if !seen.insert(name.clone()) {
-                continue;
-            }
-            if self.add_information_schema(&name)? {
                 continue;
             }
             if !self.add_defined(&name)? {
                 undeclared.push((name, position));
             } else if let Some(view) = self.scope.catalog.definition_of(&name).filter(|d| d.is_view)
             {
-                self.usage.add(view.text);
+                self.usage.names.add(view.text);
                 self.usage.reads_microseconds |= is_postgres(view.text);
                 for input in parse_definition(view.text)?.relations.into_iter().map(|r| r.name) {
                     self.check_not_hidden(&name, &input).map_err(|e| position.annotate(&e))?;
-                    pending.push_back((input, position));
+                    self.pending.push_back((input, position));
                 }
             }
         }
         if !undeclared.is_empty() {
-            self.usage.add(query_text(statement));
+            self.usage.names.add(query_text(statement));
             self.usage.needs_key_columns = match statement {
                 Statement::OneOff { .. } | Statement::Describe(_) => false,
                 Statement::Select(query) => seen.len() > 1 || query.has_joins(),
@@ -121,8 +125,8 @@ impl<'a> Resolver<'a> {
             Origin::Declared
         } else if (self.is_external)(name) {
             return Ok(true);
-        } else if let Ok(definition) = self.cluster()?.export(name) {
-            self.scope.catalog.import(definition)?;
+        } else if self.is_stored(name)? {
+            self.scope.catalog.share(&self.cluster, name)?;
             Origin::Cluster
         } else {
             return Ok(false);
@@ -134,37 +138,29 @@ impl<'a> Resolver<'a> {
         Ok(true)
     }
 
-    /// Its rows are those of this moment, so only a one-off query can read it.
-    fn add_information_schema(&mut self, name: &str) -> Result<bool> {
-        if self.usage.is_continuous || !name.to_ascii_lowercase().starts_with("information_schema.")
-        {
-            return Ok(false);
-        }
-        let topics = self.topics;
-        let Some(text) = information_schema::definition(name, self.cluster()?, topics)? else {
-            return Ok(false);
-        };
-        self.scope.catalog.add_view(name, &text).map(|()| true)
-    }
+    /// One request asks for all names that are known to be needed.
+    fn is_stored(&mut self, name: &str) -> Result<bool> {
+        if !self.requested.contains(name) && !self.cluster.contains(name) {
+            let pending = self.pending.iter().map(|(name, _)| name.as_str());
+            let names: BTreeSet<_> = pending.chain([name]).map(str::to_owned).collect();
+            let found = (self.load_cluster)(Some(names.clone()))?;
+            self.requested.extend(names);
 
-    fn cluster(&mut self) -> Result<&Catalog> {
-        match &mut self.cluster {
-            Some(catalog) => Ok(catalog),
-            none => {
-                let cluster = none.insert((self.load_cluster)()?);
-                let registry = &mut self.scope.catalog.registry;
-                *registry = registry.take().or(cluster.registry.clone());
-                Ok(cluster)
-            }
+            found.entries().try_for_each(|entry| self.cluster.share(&found, &entry.name))?;
+            let registry = &mut self.scope.catalog.registry;
+            *registry = registry.take().or(found.registry);
         }
+        Ok(self.cluster.name_of(name).is_some())
     }
 
     /// A stored view has the same rows for every caller.
     fn check_not_hidden(&self, view: &str, input: &str) -> Result<()> {
         let is_stored = self.scope.relation(view).is_some_and(|r| r.origin == Origin::Cluster);
-        let stored = self.cluster.as_ref().and_then(|cluster| cluster.export(input).ok());
-        let own = self.scope.catalog.export(input).ok();
-        if is_stored && ((self.is_external)(input) || own.is_some() && own != stored) {
+        let differs = || {
+            let own = self.scope.catalog.export(input).ok();
+            own.is_some() && own != self.cluster.export(input).ok()
+        };
+        if is_stored && ((self.is_external)(input) || differs()) {
             return Err(Error::invalid_arg(format!(
                 "the cluster's view {view} reads {input}, which your own {input} hides: rename \
                  yours"
@@ -206,7 +202,8 @@ impl<'a> Resolver<'a> {
     }
 
     fn unknown(&self, name: &str, topics: &[String]) -> Error {
-        let catalogs = [&self.scope.catalog].into_iter().chain(&self.cluster);
+        let all = (self.load_cluster)(None).unwrap_or_default();
+        let catalogs = [&self.scope.catalog, &all].into_iter();
         let known = catalogs.flat_map(Catalog::entries).map(|entry| &entry.name).chain(topics);
         let hint = nearest(known.map(String::as_str), name).map_or_else(
             || ", and no topic of that name".to_owned(),

@@ -3,22 +3,25 @@
 use crate::bounded::StreamsEngine;
 use crate::engine::{self, Engine, EngineOptions};
 use crate::guard::{Admission, QueryGuard};
+use crate::information_schema;
 use crate::information_schema::described_type;
 use crate::namespace::{AwaitWriters, Namespace, is_file};
 use crate::push::PushQuery;
 use crate::scope::Scope;
 use crate::sink::RowSink;
-use crate::stored::StatementResult;
+use std::sync::Arc;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
+use wellhead_expr::chunk::Chunk;
+use wellhead_expr::logical::SqlType;
 use wellhead_expr::notice::Notice;
+use wellhead_expr::{Field, Schema};
 use wellhead_sql::syntax::{Parsed, Query, Statement};
-use wellhead_streams::logical::SqlType;
+use wellhead_sql::system::{Login, System};
+use wellhead_sql::with_large_stack_while;
 use wellhead_streams::run::Until;
-use wellhead_streams::sql::memory::MemoryLimit;
-use wellhead_streams::sql::{Catalog, OneOffQuery, QueryResult, Show};
-use wellhead_streams::{Chunk, Field, Schema};
-use wellhead_streams_sql::{execute, one_off_query};
+use wellhead_streams_sql::memory::MemoryLimit;
+use wellhead_streams_sql::{Catalog, OneOffQuery, QueryResult, Show, execute, one_off_query};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -34,6 +37,9 @@ pub(crate) struct Session {
 #[non_exhaustive]
 pub struct SessionOptions {
     pub memory_limit: Option<MemoryLimit>,
+    /// What parsing and planning a script may take, if that is not `memory_limit`.
+    #[doc(hidden)]
+    pub planning_limit: Option<MemoryLimit>,
     pub cache: Option<bool>,
     /// For the queries that the streams engine runs.
     pub streams_properties: Vec<(String, String)>,
@@ -43,6 +49,9 @@ pub struct SessionOptions {
     pub keeps_physical: bool,
     #[doc(hidden)]
     pub guard: Option<QueryGuard>,
+    /// With it, scripts have the grammar of PostgreSQL's protocol.
+    #[doc(hidden)]
+    pub login: Option<Arc<Login>>,
     #[doc(hidden)]
     pub admission: Option<Admission>,
     /// Whether an unreadable record fails a one-off query with `BAD_MSG`, instead of a warning.
@@ -58,28 +67,52 @@ impl Session {
     /// Resolves the names of a statement for a caller who may read this machine's files, unless
     /// the session has a guard.
     pub fn resolve(&self, parsed: &Parsed) -> Result<Scope> {
-        self.resolve_with(parsed, &mut |topics| self.names.prepare_read(topics))
+        let scope = self.resolve_names(parsed)?;
+        self.admit(parsed, scope, &mut |topics| self.names.prepare_read(topics))
     }
 
-    pub(crate) fn resolve_with(
-        &self,
-        parsed: &Parsed,
-        await_writers: &mut AwaitWriters<'_>,
-    ) -> Result<Scope> {
+    /// A copy of a one-off query that can read PostgreSQL's catalog. None if it names no part of it.
+    pub(crate) fn with_system(&self, parsed: &Parsed) -> Result<Option<Parsed>> {
+        let Statement::OneOff { query, describes } = &parsed.statement else { return Ok(None) };
+        let list = || information_schema::list(&self.names);
+        Ok(System::attach(query, self.options.login.as_ref(), list)?.map(|query| Parsed {
+            statement: Statement::OneOff { query, describes: *describes },
+            text: parsed.text.clone(),
+            position: parsed.position,
+        }))
+    }
+
+    /// The first half of [`Session::resolve`]. It neither waits for a view nor asks the guard.
+    pub(crate) fn resolve_names(&self, parsed: &Parsed) -> Result<Scope> {
         if parsed.statement.needs_server() {
             return Ok(Scope::default());
         }
-        let reads_files =
-            self.options.guard.is_none() && matches!(parsed.statement, Statement::OneOff { .. });
-        let is_external = |name: &str| reads_files && is_file(name);
-        let mut scope = self.names.resolve_with(&parsed.statement, &is_external, await_writers)?;
+        let reads_files = self.reads_files(parsed);
+        self.names.resolve_names(&parsed.statement, &|name| reads_files && is_file(name))
+    }
+
+    /// The second half. It fails for a missing name.
+    pub(crate) fn admit(
+        &self,
+        parsed: &Parsed,
+        mut scope: Scope,
+        await_writers: &mut AwaitWriters<'_>,
+    ) -> Result<Scope> {
+        if parsed.statement.needs_server() {
+            return Ok(scope);
+        }
+        self.names.await_inputs(&parsed.statement, &mut scope, await_writers)?;
         if let Some(guard) = self.options.guard {
             guard(&self.names, &parsed.statement, &scope)
                 .map_err(|e| parsed.position.annotate(&e))?;
         }
         // The engine reports a missing file.
-        scope.missing.retain(|(name, _)| !(reads_files && name.contains('.')));
+        scope.missing.retain(|(name, _)| !(self.reads_files(parsed) && name.contains('.')));
         scope.complete().map_err(|e| parsed.position.annotate(&e))
+    }
+
+    fn reads_files(&self, parsed: &Parsed) -> bool {
+        self.options.guard.is_none() && matches!(parsed.statement, Statement::OneOff { .. })
     }
 
     /// Runs a statement that [`Statement::is_read`], other than the DESCRIBE of a name.
@@ -100,14 +133,22 @@ impl Session {
     /// Has the cluster execute a statement.
     fn forward(&self, parsed: &Parsed, sink: &mut dyn RowSink) -> Result<()> {
         let script = std::slice::from_ref(parsed);
-        self.deliver(self.names.execute_stored(script, 0, self.names.topics.timeout)?, sink)
+        let result = self.names.execute_stored(script, 0, self.names.topics.timeout)?;
+        sink.warnings(result.warnings);
+        match result.rows {
+            Some(rows) => self.deliver(rows, &[], sink),
+            None => sink.message(result.message),
+        }
     }
 
-    pub(crate) fn deliver(&self, result: StatementResult, sink: &mut dyn RowSink) -> Result<()> {
-        sink.warnings(result.warnings);
-        let Some(rows) = result.rows else { return sink.message(result.message) };
-        sink.set_types(&result.types);
-        sink.rows(&printable(rows, &result.types, self.options.keeps_physical)?)
+    pub(crate) fn deliver(
+        &self,
+        rows: Chunk,
+        types: &[SqlType],
+        sink: &mut dyn RowSink,
+    ) -> Result<()> {
+        sink.set_types(types);
+        sink.rows(&printable(rows, types, self.options.keeps_physical)?)
     }
 
     fn show(&self, what: Show, sink: &mut dyn RowSink) -> Result<()> {
@@ -138,10 +179,14 @@ impl Session {
         let admission = self.options.admission.as_ref();
         let _slot = admission.map(|admit| admit(scope, &mut || sink.wants_more())).transpose()?;
         let engine = self.engine()?;
+        let catalog = &scope.catalog;
         if query.explains() {
-            return sink.message(engine.explain(query, &scope.catalog)?);
+            let explain = || engine.explain(query, catalog);
+            let plan = with_large_stack_while(&mut || sink.wants_more(), explain)?;
+            return sink.message(plan);
         }
-        let mut result = engine.execute(query, &scope.catalog)?;
+        let start = || engine.execute(query, catalog);
+        let mut result = with_large_stack_while(&mut || sink.wants_more(), start)?;
         let (schema, types) = (result.schema(), result.types());
         if query.describes {
             let names = schema.fields().iter().map(|field| field.name.clone());

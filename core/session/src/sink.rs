@@ -1,11 +1,12 @@
 //! How a front end receives a statement's result.
 
+use arrow_array::{ArrayRef, StringArray};
 use std::sync::Arc;
 use wellhead_base::Result;
+use wellhead_expr::chunk::Chunk;
+use wellhead_expr::logical::SqlType;
 use wellhead_expr::notice::Notice;
-use wellhead_streams::arrow::arrow_array::{ArrayRef, StringArray};
-use wellhead_streams::logical::SqlType;
-use wellhead_streams::{Chunk, Field, Schema, Type};
+use wellhead_expr::{Field, Schema, Type};
 
 /// Receives the result of a statement while it runs.
 pub trait RowSink {

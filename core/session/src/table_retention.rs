@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use wellhead_base::props::purpose::Purpose;
 use wellhead_sql::syntax::Statement;
-use wellhead_streams::plan::{Source, SourceKind};
+use wellhead_streams_plan::{Source, SourceKind};
 
 /// A read does not depend on the answer, so it does not wait long for one.
 const LOOKUP_TIMEOUT_MAX: Duration = Duration::from_secs(2);

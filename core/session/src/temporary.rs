@@ -10,8 +10,7 @@ use crate::scope::Scope;
 use crate::sink::Output;
 use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_sql::syntax::{Kind, Statement};
-use wellhead_streams::sql::QueryResult;
-use wellhead_streams_sql::{execute, inputs};
+use wellhead_streams_sql::{QueryResult, execute, inputs};
 
 impl Namespace {
     /// Executes the CREATE inside a CREATE TEMPORARY. After an error, nothing has changed.

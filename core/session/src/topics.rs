@@ -2,17 +2,17 @@
 
 use crate::origin::Origin;
 use crate::sample;
-use crate::tokens::{is_any, tokenize};
 use serde::Deserialize;
-use sqlparser::tokenizer::Token;
 use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_client::{Admin, TopicMetadata};
-use wellhead_streams::format::{self, Registered};
-use wellhead_streams::logical::SqlType;
-use wellhead_streams::plan::{Source, SourceKind};
-use wellhead_streams::topic_schema::{self, Column, Inference, TopicSchema};
-use wellhead_streams::{Field, Format};
+use wellhead_expr::Field;
+use wellhead_expr::logical::SqlType;
+use wellhead_formats::format::{Format, Registered};
+use wellhead_formats::topic_schema::{Column, Inference, TopicSchema};
+use wellhead_formats::{format, topic_schema};
+use wellhead_sql::parse::Mentions;
+use wellhead_streams_plan::{Source, SourceKind};
 
 /// A smaller topic is read whole to infer its schema.
 const INFERENCE_BYTES: usize = 32 << 20;
@@ -40,46 +40,7 @@ pub struct Usage {
     pub reads_microseconds: bool,
     /// A continuous join, and a table that a query writes, depend on the key columns of a table.
     pub needs_key_columns: bool,
-    /// It has `*`, or needs no select list.
-    has_wildcard: bool,
-    /// Its names and keywords, apart from aliases.
-    words: Vec<String>,
-    /// The names in the windows of a continuous query. One of them is the event time.
-    pub window_arguments: Vec<String>,
-}
-
-const WINDOW_CALLS: &str = "TUMBLE TUMBLING HOP HOPPING SESSION SLIDE SLIDING CUMULATE DESCRIPTOR";
-
-impl Usage {
-    pub fn add(&mut self, text: &str) {
-        let (tokens, mut in_window) = (tokenize(text), false);
-        self.has_wildcard |= !tokens.iter().any(|t| is_any(&t.token, "SELECT"));
-        for pair in tokens.windows(2) {
-            match (&pair[0].token, &pair[1].token) {
-                (name, Token::LParen) => {
-                    in_window = is_any(name, WINDOW_CALLS);
-                }
-                (Token::Comma | Token::Period, Token::Mul) => self.has_wildcard = true,
-                (before, Token::Mul) => self.has_wildcard |= is_any(before, "SELECT DISTINCT ALL"),
-                (_, Token::RParen) => in_window = false,
-                (_, Token::Word(word)) if in_window => {
-                    self.window_arguments.push(word.value.clone());
-                }
-                (before, Token::Word(word)) if !is_any(before, "AS") => {
-                    self.words.push(word.value.clone());
-                }
-                _ => {}
-            }
-        }
-    }
-
-    fn reads(&self, name: &str) -> bool {
-        self.has_wildcard || self.mentions(name)
-    }
-
-    fn mentions(&self, name: &str) -> bool {
-        self.words.iter().chain(&self.window_arguments).any(|word| word.eq_ignore_ascii_case(name))
-    }
+    pub names: Mentions,
 }
 
 pub(crate) struct Discovered {
@@ -245,9 +206,7 @@ impl Discovered {
 
     /// A query reads all digits of a time, unless a window needs it as event time.
     pub fn use_microseconds(&mut self, usage: &Usage) {
-        let is_windowed = |name: &str| {
-            usage.window_arguments.iter().any(|other| other.eq_ignore_ascii_case(name))
-        };
+        let is_windowed = |name: &str| usage.names.is_in_window(name);
         if usage.reads_microseconds {
             self.schema.use_microseconds(&is_windowed);
         }
@@ -255,7 +214,8 @@ impl Discovered {
 
     /// The warnings about the topic, and about the columns that the statement reads.
     pub fn warnings(&self, topic: &str, usage: &Usage) -> Vec<String> {
-        let is_read = |name: &str| usage.reads(name) && has_column(&self.schema.value, name);
+        let is_read =
+            |name: &str| usage.names.may_read(name) && has_column(&self.schema.value, name);
         let columns = self.column_warnings.iter().filter(|(name, _)| is_read(name));
         let columns = columns.map(|(name, text)| format!("topic {topic}: column {name:?} {text}"));
         self.warning.iter().cloned().chain(columns).collect()
@@ -281,19 +241,19 @@ impl Discovered {
             return;
         }
         let rename = |column: &mut Column, name: &str| {
-            if !usage.mentions(&column.name) && !has_column(&all, name) {
+            if !usage.names.has(&column.name) && !has_column(&all, name) {
                 name.clone_into(&mut column.name);
             }
         };
         if let [key] = &mut schema.key[..]
-            && usage.reads(KEY)
+            && usage.names.may_read(KEY)
             && is_unnamed(&schema.key_format)
             && !has_column(&schema.value, &key.name)
         {
             rename(key, KEY);
         }
         if let [value] = &mut schema.value[..]
-            && (usage.reads(VALUE) || value.name == LINE)
+            && (usage.names.may_read(VALUE) || value.name == LINE)
             && is_unnamed(&schema.format)
             && schema.time.is_none()
         {
@@ -315,7 +275,8 @@ impl Discovered {
                 || !usage.needs_key_columns && self.origin == Origin::Stored)
             && self.own_columns().iter().all(|(name, _)| has_column(&schema.value, name));
         let name = if has_column(&schema.value, KEY) { "_key" } else { KEY };
-        let is_read = usage.mentions(name) || usage.has_wildcard && self.origin == Origin::Stored;
+        let is_read =
+            usage.names.has(name) || usage.names.has_wildcard && self.origin == Origin::Stored;
         let (ty, format) = if has_text_key(schema) {
             (SqlType::String, Format::Text)
         } else {
@@ -347,7 +308,7 @@ impl Discovered {
         }
         let windowed = value.iter().filter(|_| !schema.is_table).find(|column| {
             matches!(column.ty.widened(), SqlType::Timestamp | SqlType::Date | SqlType::Int)
-                && usage.window_arguments.iter().any(|name| name.eq_ignore_ascii_case(&column.name))
+                && usage.names.is_in_window(&column.name)
         });
         let time = windowed.map(|column| column.name.clone()).or(schema.time.clone());
         Source {

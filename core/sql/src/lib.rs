@@ -9,20 +9,25 @@ pub mod aggregate;
 mod bind;
 mod catalog;
 mod dialect;
+mod parameters;
 pub mod parse;
 pub mod plan;
 pub mod rules;
+mod script;
 mod stack;
 pub mod syntax;
+pub mod system;
 pub mod typing;
 
 pub use bind::{
     Describer, Mode, NamedTarget, RowScope, SYNONYMS, bind, bind_expression, column_name,
-    in_definition,
+    in_definition, setting_changes,
 };
 pub use catalog::{Catalog, Relation, RelationKind};
 pub use dialect::{Postgres, is_postgres};
+pub use parameters::{Parameter, Parameters};
 pub use parse::{parse_definition, parse_query};
-pub use stack::with_large_stack;
+pub use script::{BoundScript, Script};
+pub use stack::{with_large_stack, with_large_stack_while};
 pub use wellhead_expr::logical::SqlType;
 pub use wellhead_expr::sql::Position;

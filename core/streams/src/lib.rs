@@ -96,10 +96,6 @@ pub use wellhead_formats::{format, registry};
 #[doc(hidden)]
 pub use wellhead_streams_engine::engine::Engine;
 #[doc(hidden)]
-pub use wellhead_streams_engine::evolve::table_columns::{
-    TableColumns, choose as choose_table_columns,
-};
-#[doc(hidden)]
 pub use wellhead_streams_engine::{RowVersion, evolve::edit, keys};
 #[doc(inline)]
 pub use wellhead_streams_engine::{driver, dropped};

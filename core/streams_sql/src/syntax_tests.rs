@@ -169,7 +169,7 @@ fn rows_and_lists_have_any_length_and_expressions_are_bounded() {
     else {
         panic!("INSERT")
     };
-    let Action::Insert { rows: NewRows::Values(rows), .. } = change.action else {
+    let Action::Insert { rows: NewRows::Values(rows), .. } = &*change.action else {
         panic!("VALUES")
     };
     assert_eq!(rows.len(), 20_000);

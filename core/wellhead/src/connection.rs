@@ -2,8 +2,9 @@
 
 use crate::Result;
 use crate::event_store::Version;
-use crate::sql::{Output, Parameters};
+use crate::sql::{Output, Parameters, Prepared};
 use crate::streams::Chunk;
+use std::sync::Arc;
 use std::time::Duration;
 use wellhead_session::PushQuery;
 use wellhead_session::stored::Client;
@@ -46,7 +47,22 @@ impl Connection {
         parameters: &Parameters,
         keep_waiting: &mut dyn FnMut() -> bool,
     ) -> Result<Output> {
-        self.0.execute(script, parameters, keep_waiting)
+        self.0.run(script, parameters, keep_waiting)
+    }
+
+    /// Parses a script, which can then run any number of times. A connection does that itself for
+    /// the short scripts that it has run lately.
+    pub fn prepare(&mut self, script: &str) -> Result<Arc<Prepared>> {
+        self.0.prepare(script)
+    }
+
+    /// Like [`Connection::execute`], for a prepared script.
+    pub fn execute_prepared(
+        &mut self,
+        script: &Prepared,
+        parameters: &Parameters,
+    ) -> Result<Output> {
+        self.0.execute(script, parameters, &mut || true)
     }
 
     /// Runs one query without keeping its rows in memory. `each` gets one batch at a time, of which
@@ -58,13 +74,15 @@ impl Connection {
         parameters: &Parameters,
         mut each: impl FnMut(Output) -> Result<()>,
     ) -> Result<Output> {
-        self.0.stream(query, parameters, &mut || true, &mut each)
+        let query = self.0.prepare(query)?;
+        self.0.stream(&query, parameters, &mut || true, &mut each)
     }
 
     /// Runs one INSERT, UPDATE or DELETE for each set of values. If a row of an INSERT ... VALUES
     /// without DO UPDATE is invalid, none is written.
     pub fn execute_many(&mut self, statement: &str, sets: &[Parameters]) -> Result<Output> {
-        self.0.execute_many(statement, sets, &mut || true)
+        let statement = self.0.prepare(statement)?;
+        self.0.execute_many(&statement, sets, &mut || true)
     }
 
     /// Waits until a stored view or query has committed the results of an event store's version.
@@ -78,6 +96,11 @@ impl Connection {
     /// Follows the result of a SELECT, from the first records of its topics on.
     pub fn subscribe(&self, query: &str, parameters: &Parameters) -> Result<Subscription> {
         self.0.subscribe(query, parameters).map(Subscription)
+    }
+
+    #[doc(hidden)]
+    pub fn into_session(self) -> wellhead_session::Connection {
+        self.0
     }
 }
 

@@ -74,7 +74,9 @@ pub use wellhead_pipelines as pipelines;
 #[cfg(feature = "streams")]
 pub mod sql {
     pub use crate::connection::{Connection, Subscription};
-    pub use wellhead_session::{Notice, NoticeKind, Output, Parameter, Parameters};
+    #[doc(hidden)]
+    pub use wellhead_session::Connection as SessionConnection;
+    pub use wellhead_session::{Notice, NoticeKind, Output, Parameter, Parameters, Prepared};
 }
 /// Stream processing, on Wellhead or any Kafka cluster.
 #[cfg(feature = "streams")]

@@ -15,6 +15,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use wellhead_auth::acl::{Acls, CLUSTER, Kind, Operation};
 use wellhead_auth::{Principal, host};
+use wellhead_base::ids::QUERY_PREFIX;
 use wellhead_base::props::purpose::Purpose;
 use wellhead_base::{Code, Error, Result};
 use wellhead_net::Peer;
@@ -129,7 +130,6 @@ impl Authorizer {
     }
 }
 
-const STORED_QUERY_PREFIX: &str = "wellhead-query-";
 /// Of the applications that stored queries can adopt.
 const ADOPTED_PREFIX: &str = "wellhead-sql-";
 const COMMIT_TOPIC_SUFFIX: &str = "-streams-commits";
@@ -248,10 +248,10 @@ impl AclSubject {
         // A stored query compares the commit records of its upstream queries, which hold no rows,
         // with the end offsets of their sources. Its owner sees neither.
         let is_commit_topic = || {
-            (name.starts_with(STORED_QUERY_PREFIX) || name.starts_with(ADOPTED_PREFIX))
+            (name.starts_with(QUERY_PREFIX) || name.starts_with(ADOPTED_PREFIX))
                 && name.ends_with(COMMIT_TOPIC_SUFFIX)
         };
-        if self.owned_prefix.as_ref().is_some_and(|prefix| prefix.starts_with(STORED_QUERY_PREFIX))
+        if self.owned_prefix.as_ref().is_some_and(|prefix| prefix.starts_with(QUERY_PREFIX))
             && kind == Kind::Topic
             && (operation == Operation::Describe
                 || operation == Operation::Read && is_commit_topic())

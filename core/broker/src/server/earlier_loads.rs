@@ -5,12 +5,11 @@ use crate::cluster::commands;
 use crate::node::Node;
 use std::time::Duration;
 use tokio::time::timeout;
+use wellhead_base::ids::LOAD_PREFIX;
 use wellhead_base::props::purpose::Purpose;
 use wellhead_base::{Result, TopicId};
 use wellhead_state::group::GroupMetadataManager;
 
-/// As those releases wrote it.
-const GROUP_PREFIX: &str = "wellhead-load-";
 /// Retention waits for this work, and may be what frees the disk.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 
@@ -42,7 +41,7 @@ async fn try_declare(node: &Node, upgraded_ms: i64) -> Result<()> {
 /// purpose themselves, so commits after the upgrade do not count.
 fn loaded_topics(groups: &GroupMetadataManager, upgraded_ms: i64) -> Vec<(String, TopicId)> {
     let loaded_topic = |group: &str| {
-        let (topic, _hash) = group.strip_prefix(GROUP_PREFIX)?.rsplit_once('-')?;
+        let (topic, _hash) = group.strip_prefix(LOAD_PREFIX)?.rsplit_once('-')?;
         let checkpoint = groups.fetch(group, topic, TopicId::ZERO, 0)?;
         let id = TopicId::parse(checkpoint.metadata.split(' ').next()?)?;
         (checkpoint.commit_ms <= upgraded_ms).then(|| (topic.to_owned(), id))

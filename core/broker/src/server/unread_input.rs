@@ -5,6 +5,7 @@ use crate::node::Node;
 use crate::node::extension::FirstUnread;
 use crate::partition::Partition;
 use std::sync::Arc;
+use wellhead_base::ids::QUERY_PREFIX;
 use wellhead_base::props::purpose::Purpose;
 use wellhead_log::PartitionLog;
 
@@ -54,7 +55,7 @@ fn expires(partition: &Partition) -> bool {
 }
 
 fn is_commit_topic_of_program(topic: &str) -> bool {
-    topic.ends_with("-streams-commits") && !topic.starts_with("wellhead-query-")
+    topic.ends_with("-streams-commits") && !topic.starts_with(QUERY_PREFIX)
 }
 
 fn may_be_input(node: &Node, log: &PartitionLog) -> bool {

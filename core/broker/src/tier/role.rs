@@ -2,8 +2,7 @@
 
 use wellhead_state::image::{CATALOG_TOPIC, OFFSETS_TOPIC, SHARE_STATE_TOPIC};
 
-/// Of the groups and the internal topics of stored queries and sinks.
-pub(super) const QUERY_PREFIX: &str = "wellhead-query-";
+use wellhead_base::ids::QUERY_PREFIX;
 /// Of the state of Wellhead's and Kafka's streams applications.
 const STATE_SUFFIXES: [&str; 3] = ["-changelog", "-streams-commits", "-streams-plan"];
 

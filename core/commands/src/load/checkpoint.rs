@@ -24,10 +24,10 @@ use std::time::Duration;
 use wellhead::admin::OffsetSpec;
 use wellhead::{Admin, Code, Consumer, Result, TopicPartition, TopicPartitionOffset};
 use wellhead_base::fnv::{self, Fnv};
+use wellhead_base::ids::LOAD_PREFIX;
 use wellhead_base::limits::OFFSET_METADATA_BYTES_MAX;
 use wellhead_client::bounded_read::{EarlyEof, OffsetRanges, RangeReader};
 use wellhead_files::{Overrides, ReadOptions};
-use wellhead_session::LOAD_PREFIX;
 
 /// Release 2 identified a file by its size and this many bytes at each end.
 const END_BYTES: u64 = 64 * 1024;

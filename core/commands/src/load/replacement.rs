@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use wellhead::admin::OffsetSpec;
 use wellhead::streams::topic_schema::TopicSchema;
 use wellhead::{Admin, Code, Error, Producer, Result, TopicPartition};
+use wellhead_base::ids::LOAD_PREFIX;
 use wellhead_base::props::purpose::Purpose;
-use wellhead_session::LOAD_PREFIX;
 use wellhead_session::stored::Client;
 
 /// The brokers' default `transaction.max.timeout.ms`.

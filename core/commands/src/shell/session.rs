@@ -9,7 +9,8 @@ use crate::stderr::{note, print_status};
 use std::time::Duration;
 use wellhead::streams::sql::Catalog;
 use wellhead::{Code, Error};
-use wellhead_session::{BoundScript, Connection, Output, Parameters, RowSink, is_file};
+use wellhead_session::{Connection, Output, Parameters, RowSink, is_file};
+use wellhead_sql::BoundScript;
 use wellhead_sql::syntax::{Parsed, Statement};
 use wellhead_streams_sql::inputs;
 
@@ -82,21 +83,20 @@ impl Session {
     /// Runs all statements of a text, which is read whole before the first is run. The first that
     /// fails ends it.
     pub fn script(&mut self, text: &str) -> CommandResult {
-        let bound = self.parameters.bind(text)?;
-        let text = &bound.text;
         if self.is_dry_run {
             self.check_reachable()?;
-            let (client, text) =
-                (&self.connection.names().client, self.connection.with_dialect(text));
-            let report =
-                client.dry_run(&text, self.cluster.timeout).map_err(|e| bound.relocate(&e));
+            let report = self.parameters.apply(text, |text| {
+                let text = self.connection.with_dialect(text);
+                self.connection.names().client.dry_run(&text, self.cluster.timeout)
+            });
             return print::plan(self.json, &report.map_err(|e| self.cluster.failure(&e))?.message);
         }
 
-        let script = self.connection.parse(text).map_err(|e| bound.relocate(&e))?;
+        let prepared = self.connection.prepare(text)?;
+        let bound = self.connection.bind(&prepared, &self.parameters)?;
         let keep_waiting = self.signals.not_interrupted();
         let outcome =
-            (0..script.len()).try_for_each(|at| self.run(&bound, &script, at, &keep_waiting));
+            (0..bound.statements.len()).try_for_each(|at| self.run(&bound, at, &keep_waiting));
         match self.signals.exit_code().filter(|_| !keep_waiting()) {
             Some(code) => outcome.map_err(|failure| failure.with_exit_code(code)),
             None => outcome,
@@ -106,11 +106,10 @@ impl Session {
     fn run(
         &mut self,
         bound: &BoundScript,
-        script: &[Parsed],
         at: usize,
         keep_waiting: &dyn Fn() -> bool,
     ) -> CommandResult {
-        let parsed = &script[at];
+        let parsed = &bound.statements[at];
         if !keep_waiting() {
             return Err(interrupted(parsed, "the script was interrupted before this statement"));
         }
@@ -118,7 +117,7 @@ impl Session {
         if parsed.statement.is_read() {
             return self.read(bound, parsed, keep_waiting);
         }
-        let output = self.connection.statement(script, at, &mut || keep_waiting());
+        let output = self.connection.statement(&bound.statements, at, &mut || keep_waiting());
         self.print_change(&output.map_err(|e| self.failure(&bound.relocate(&e)))?)
     }
 

@@ -5,6 +5,7 @@ use crate::session::TIMEOUT;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
+use wellhead_base::ids::LOAD_PREFIX;
 use wellhead_base::{Code, Result};
 use wellhead_client::admin::{GroupListing, MemberDescription};
 use wellhead_client::{OFFSET_INVALID, TopicPartitionOffset};
@@ -12,7 +13,7 @@ use wellhead_client::{OFFSET_INVALID, TopicPartitionOffset};
 pub fn listings(request: &Request<'_>) -> Result<Vec<GroupListing>> {
     let mut all = request.partial("Some groups", request.admin().list_groups(&[], &[], TIMEOUT)?);
     // These hold the checkpoints of `wellhead load`, and consume nothing.
-    all.retain(|group| !group.group_id.starts_with("wellhead-load-"));
+    all.retain(|group| !group.group_id.starts_with(LOAD_PREFIX));
     Ok(all)
 }
 

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::borrow::Cow;
 use wellhead_base::Result;
+use wellhead_formats::format::{JsonRenderer, check_json};
 use wellhead_sql::SqlType;
-use wellhead_streams::format::{JsonRenderer, check_json};
 
 /// Binary data can look like Confluent's wire format, with another schema id in each record.
 const UNKNOWN_IDS_MAX: usize = 100;

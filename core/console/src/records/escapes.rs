@@ -1,6 +1,6 @@
 //! Resolves the escapes in JSON text, without parsing its numbers. Python writes `é` as `\u00e9`.
 
-use wellhead_streams::format::check_json;
+use wellhead_formats::format::check_json;
 
 /// Replaces the escapes of the selected characters. None unless the text is JSON with an escape.
 pub fn unescape(json: &str, is_selected: fn(char) -> bool) -> Option<String> {

@@ -5,20 +5,20 @@
 //! record's registered schema gives it, so the condition is bound once for each schema.
 
 use super::decode::{self, Format, Payload};
+use arrow_array::{Array, StringArray};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_client::RecordSet;
+use wellhead_expr::chunk::{Chunk, Origin};
+use wellhead_expr::expr::{Bound, Expr, PROCTIME, PSEUDO, Scalar, lit};
 use wellhead_expr::failures::{FailureScope, Failures};
 use wellhead_expr::types::nested::DEPTH_MAX;
+use wellhead_expr::{Field, Schema, Type};
+use wellhead_formats::format::Decoder;
 use wellhead_sql::plan::rewrite;
 use wellhead_sql::{SqlType, bind_expression, typing, with_large_stack};
-use wellhead_streams::arrow::arrow_array::{Array, StringArray};
-use wellhead_streams::chunk::Origin;
-use wellhead_streams::expr::{Bound, PROCTIME, PSEUDO, Scalar, lit};
-use wellhead_streams::format::Decoder;
-use wellhead_streams::{Chunk, Expr, Field, Schema, Type};
 
 const PARTS: [(&str, Type); 3] =
     [("_key", Type::String), ("_value", Type::String), ("_headers", Type::Json)];
@@ -133,7 +133,7 @@ impl Condition {
         let parts: Vec<_> = PARTS.into_iter().filter(|(name, _)| names.remove(name)).collect();
         names.retain(|name| built_in(name).is_none());
         let mut columns: Vec<_> = names.iter().map(|name| Field::new(*name, Type::Json)).collect();
-        let decoder = || wellhead_streams::Format::Json.decoder(&columns);
+        let decoder = || wellhead_formats::format::Format::Json.decoder(&columns);
         let fields = (!columns.is_empty()).then(decoder).transpose()?;
         columns.extend(parts.into_iter().map(|(name, ty)| Field::new(name, ty)));
         let schema = Schema::new(columns, 0)?;

@@ -3,6 +3,8 @@
 use crate::csv::{self, Delimiter};
 use crate::download;
 use crate::request::Request;
+use arrow_array::{ArrayRef, RecordBatch, StringArray};
+use arrow_schema::Schema;
 use parquet::arrow::ArrowWriter;
 use parquet::basic::Compression;
 use parquet::errors::ParquetError;
@@ -10,13 +12,11 @@ use parquet::file::properties::WriterProperties;
 use serde::Deserialize;
 use std::sync::Arc;
 use wellhead_base::{Code, Error, Result};
+use wellhead_expr::chunk::{Chunk, kernel};
+use wellhead_expr::expr::{Bound, col};
+use wellhead_expr::logical::SqlType;
+use wellhead_expr::{Field, Type};
 use wellhead_session::{Notice, RowSink};
-use wellhead_streams::arrow::arrow_array::{ArrayRef, RecordBatch, StringArray};
-use wellhead_streams::arrow::arrow_schema::Schema;
-use wellhead_streams::chunk::kernel;
-use wellhead_streams::expr::{Bound, col};
-use wellhead_streams::logical::SqlType;
-use wellhead_streams::{Chunk, Field, Type};
 
 const ROW_GROUP_BYTES: usize = 16 << 20;
 
@@ -119,7 +119,8 @@ impl<'a> Export<'a> {
     }
 
     fn write_lines(&mut self, fields: &[Field], columns: &[ArrayRef]) -> Result<()> {
-        use wellhead_streams::Format::{Csv, Json};
+        use wellhead_formats::format::Format::Csv;
+        use wellhead_formats::format::Format::Json;
         let format = if self.format == Format::Csv {
             Csv { delimiter: self.delimiter.as_char() }
         } else {

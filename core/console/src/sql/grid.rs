@@ -3,15 +3,18 @@
 
 use crate::request::Request;
 use crate::slots::Pool;
+use arrow_array::Array;
+use arrow_array::cast::AsArray;
+use arrow_array::types::Float64Type;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use wellhead_base::Result;
+use wellhead_expr::chunk::Chunk;
+use wellhead_expr::logical::SqlType;
+use wellhead_expr::{Field, Type};
+use wellhead_formats::format::write_json;
 use wellhead_session::{Notice, RowSink};
-use wellhead_streams::array::{Array, AsArray, Float64Type};
-use wellhead_streams::format::write_json;
-use wellhead_streams::logical::SqlType;
-use wellhead_streams::{Chunk, Field, Type};
 
 const ROWS_MAX: usize = 10_000;
 const BYTES_MAX: usize = 8 << 20;

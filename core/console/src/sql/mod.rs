@@ -11,7 +11,7 @@ pub use write::execute;
 use crate::request::Request;
 use serde_json::{Value, json};
 use wellhead_base::Result;
-use wellhead_streams::sql::Kind;
+use wellhead_streams_sql::Kind;
 
 pub fn run(request: &Request<'_>) -> Result<()> {
     let mut grid = grid::Grid::new(request);

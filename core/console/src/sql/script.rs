@@ -7,9 +7,9 @@ use std::time::Duration;
 use wellhead_base::Result;
 use wellhead_session::{Connection, Parameters, SessionOptions, sandbox};
 use wellhead_sql::Postgres;
-use wellhead_sql::parse::parse_connection_script;
+use wellhead_sql::parse::Grammar;
 use wellhead_sql::syntax::{Parsed, Statement};
-use wellhead_streams::sql::memory::MemoryLimit;
+use wellhead_streams_sql::memory::MemoryLimit;
 
 /// The memory limit of each query's state, sorts and joins, and of the rows that a change reads.
 const QUERY_MEMORY_BYTES: usize = 256 << 20;
@@ -29,11 +29,13 @@ impl Script {
         run: impl FnOnce(&[Parsed]) -> Result<()>,
     ) -> Result<()> {
         let parameters = Parameters::from_json(&self.params)?;
-        let outcome = parameters.apply(&self.sql, |text| {
-            let mut statements = parse_connection_script(text, &Postgres::default())?;
+        let script =
+            wellhead_sql::Script::parse(&self.sql, &Postgres::default(), Grammar::Connection);
+        let outcome = script.and_then(|script| script.bind(&parameters)).and_then(|bound| {
+            let mut statements = bound.statements.to_vec();
             statements.retain(|parsed| !matches!(parsed.statement, Statement::Set(_)));
-            sandbox::check_script(&statements)?;
-            run(&statements)
+            let checked = sandbox::check_script(&statements);
+            checked.and_then(|()| run(&statements)).map_err(|e| bound.relocate(&e))
         });
         // A cancelled query ends like a complete one.
         request.check_active().and(outcome)

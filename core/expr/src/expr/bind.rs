@@ -27,6 +27,7 @@ pub struct Bound {
 
 impl Bound {
     pub fn new(expr: &Expr, schema: &Schema) -> Result<Bound> {
+        crate::limits::check_cancelled()?;
         let typed = bind(expr, schema, 0)?;
         // An untyped null defaults to string.
         let typed = if typed.ty.is_none() { coerce(typed, &Type::String, expr)? } else { typed };

@@ -77,6 +77,13 @@ impl CellParser {
         })
     }
 
+    /// Whether [`Self::read`] would trim this text, or take it for a null that no option names.
+    pub fn alters(self, text: &str, options: &Options) -> bool {
+        self == CellParser::Text
+            && (text.is_empty() || text == "\\N" || trimmed(text).len() < text.len())
+            && options.nulls.iter().all(|null| null != text)
+    }
+
     /// Appends a value, or returns why it does not fit the column.
     pub fn read(self, text: &str, column: &mut Column, options: &Options) -> Result<(), String> {
         let value = if options.spaces && self == CellParser::Text { text } else { trimmed(text) };

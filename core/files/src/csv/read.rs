@@ -2,6 +2,9 @@
 //!
 //! Every non-blank row is either read or reported with its line. A row has a size limit, so an
 //! unclosed quote cannot buffer the whole file.
+//!
+//! As in PostgreSQL, quotes keep a text as it is, with its spaces, and tell an empty text from a
+//! null. In a file whose first row quotes every field, they mean nothing of the kind.
 
 use super::cell::CellParser;
 use super::dialect::{self, Dialect};
@@ -17,6 +20,7 @@ use crate::sample;
 use crate::source::describe_io_error;
 use arrow_array::ArrayRef;
 use csv::ByteRecord;
+use std::cell::LazyCell;
 use std::io::{self, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -29,10 +33,10 @@ use wellhead_formats::topic_schema::{SqlType, TopicSchema};
 /// The maximum size of a row.
 pub const ROW_BYTES_MAX: u64 = 64 << 20;
 
-/// Enforces the row size limit, and remembers the last bytes read.
+/// Enforces the row size limit, and keeps the bytes of the current row.
 pub struct RowLimitReader {
     from: Text,
-    /// The number of bytes read so far. `last` has those of the latest read.
+    /// The number of bytes read so far. `last` has those from the current row on.
     end: u64,
     last: Vec<u8>,
     /// The byte offset by which the current row must end.
@@ -45,7 +49,8 @@ impl Read for RowLimitReader {
         }
         let n = self.from.read(out)?;
         if n > 0 {
-            self.last.clear();
+            let row_start = self.limit.load(Ordering::Relaxed) - ROW_BYTES_MAX;
+            self.last.drain(..self.last.len() - (self.end - row_start) as usize);
             self.last.extend_from_slice(&out[..n]);
             self.end += n as u64;
         }
@@ -53,6 +58,12 @@ impl Read for RowLimitReader {
     }
 }
 impl RowLimitReader {
+    /// The text of the current row, which ends at this offset.
+    fn row(&self, end: u64) -> &[u8] {
+        let index = |at: u64| self.last.len() - (self.end - at) as usize;
+        &self.last[index(self.limit.load(Ordering::Relaxed) - ROW_BYTES_MAX)..index(end)]
+    }
+
     fn byte_before(&self, at: u64) -> Option<u8> {
         let from_end = usize::try_from(self.end.checked_sub(at)?).ok()?;
         self.last.get(self.last.len().checked_sub(from_end + 1)?).copied()
@@ -89,6 +100,8 @@ pub struct CsvSource {
     wanted: Vec<usize>,
     options: Options,
     pub record: ByteRecord,
+    /// Whether the first row has only quoted fields. None before that row.
+    quotes_all: Option<bool>,
     pub sample: CsvSample,
     /// The columns whose values inference has not proved.
     pub doubtful_columns: Vec<usize>,
@@ -124,6 +137,7 @@ impl CsvSource {
             wanted,
             options,
             record,
+            quotes_all: None,
             sample: CsvSample::default(),
             doubtful_columns: Vec::new(),
             usual_types: Vec::new(),
@@ -144,6 +158,9 @@ impl CsvSource {
         let begin = self.lines_before + self.reader.position().line();
         match self.reader.read_byte_record(&mut self.record) {
             Ok(true) => {
+                if self.quotes_all.is_none() {
+                    self.quotes_all = Some(!self.quoted_fields().contains(&false));
+                }
                 let end = self.reader.position();
                 Ok(Some(
                     self.lines_before
@@ -173,6 +190,33 @@ impl CsvSource {
                 };
                 Err(Error::new(Code::FS, why))
             }
+        }
+    }
+
+    /// Whether each field of the current row begins with a quote. The parser does not say.
+    fn quoted_fields(&self) -> Vec<bool> {
+        let Some(quote) = self.dialect.quote else { return vec![false] };
+        let row = self.reader.get_ref().row(self.reader.position().byte());
+        let mut bytes = row.iter().copied().skip_while(|byte| matches!(byte, b'\r' | b'\n'));
+
+        let mut fields = Vec::with_capacity(self.record.len());
+        let mut next = bytes.next();
+        loop {
+            let is_quoted = next == Some(quote.character);
+            let mut is_open = false;
+            while let Some(byte) = next.filter(|byte| is_open || *byte != self.dialect.separator) {
+                if is_open && quote.escaped && byte == b'\\' {
+                    bytes.next();
+                }
+                is_open ^= is_quoted && byte == quote.character;
+                next = bytes.next();
+            }
+
+            fields.push(is_quoted);
+            if next.is_none() {
+                return fields;
+            }
+            next = bytes.next();
         }
     }
 
@@ -219,10 +263,19 @@ impl CsvSource {
             return Err("it repeats the header".to_owned().into());
         }
 
+        let quoted = LazyCell::new(|| self.quoted_fields());
         for (i, column) in self.wanted.iter().zip(columns) {
             let about = |why| format!("column \"{}\": {why}", short(&self.fields[*i].name));
             let bytes = self.record.get(*i).unwrap_or_default();
             let text = str::from_utf8(bytes).map_err(|e| about(invalid_utf8(bytes, &e)))?;
+            if self.quotes_all == Some(false)
+                && self.cells[*i].alters(text, &self.options)
+                && quoted.get(*i) == Some(&true)
+            {
+                column.bytes(bytes).map_err(|why| about(why.into()))?;
+                continue;
+            }
+
             let Err(why) = self.cells[*i].read(text, column, &self.options) else { continue };
             let is_outlier = line <= self.sample.columns[*i].last_unparsed_line;
             if !self.is_inferred(&self.fields[*i].name) {

@@ -6,7 +6,7 @@ pub(crate) use text_times::with_text_times;
 
 use crate::catalog::{Job, Object, Relation, Work};
 use serde::{Deserialize, Serialize};
-use wellhead_streams::sql::Catalog;
+use wellhead_streams_sql::Catalog;
 
 /// Which types a job's state and output have.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

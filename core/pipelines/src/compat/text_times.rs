@@ -4,7 +4,7 @@
 //! Records have the same text in either form.
 
 use serde_json::Value;
-use wellhead_streams::Type;
+use wellhead_expr::Type;
 
 /// The kernels that return a timestamp. Each has a twin with this suffix.
 const KERNELS: [&str; 2] = ["_pg_timestamp", "_pg_instant"];

@@ -6,8 +6,10 @@
 use super::obstacle::{Obstacle, Refusal};
 use crate::catalog::{Catalog, Job, Object, Work, from_stored};
 use std::collections::BTreeSet;
-use wellhead_streams::edit::{InputChanges, OutputChange, StateChange, reads_history};
-use wellhead_streams::plan::{Checked, Plan};
+use wellhead_streams_engine::evolve::edit::{
+    InputChanges, OutputChange, StateChange, reads_history,
+};
+use wellhead_streams_plan::{Checked, Plan};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {

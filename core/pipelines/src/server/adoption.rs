@@ -11,8 +11,8 @@ use super::session::Session;
 use crate::catalog::{Adoption, Object};
 use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_broker::extension::{Identity, Kind, Operation};
-use wellhead_streams::plan::Checked;
 use wellhead_streams::run::admin::Applications;
+use wellhead_streams_plan::Checked;
 
 const PREFIX: &str = "wellhead-sql-";
 

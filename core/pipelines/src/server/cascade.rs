@@ -11,7 +11,7 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_session::parse_script;
 use wellhead_sql::parse::parse_stored;
 use wellhead_sql::syntax::{Parsed, Statement};
-use wellhead_streams::plan::Source;
+use wellhead_streams_plan::Source;
 
 pub struct Cascade<'a> {
     pub before: &'a Session<'a>,
@@ -105,7 +105,7 @@ impl Cascade<'_> {
     /// Whether a plan that was compiled before the edit still reads the rows of this relation.
     fn only_gains_columns(&self, name: &str) -> bool {
         let [was, mut is] = [self.before, &self.after].map(|session| {
-            let catalog = session.sql_catalog();
+            let catalog = session.sql_catalog(name);
             let (entry, query) = (catalog.find(name).ok()?.0, catalog.definition_of(name));
             Some((entry.source.clone(), entry.grace_ms, query.map(|query| query.text.to_owned())))
         });
@@ -175,7 +175,7 @@ impl Cascade<'_> {
             return None;
         }
         let [was, is] = [self.before, &self.after]
-            .map(|session| session.sql_catalog().find(name).ok()?.0.source.clone());
+            .map(|session| session.sql_catalog(name).find(name).ok()?.0.source.clone());
         was.zip(is)
     }
 
@@ -198,7 +198,7 @@ impl Cascade<'_> {
             return self.is_edited.then(|| format!("change the view {name}"));
         }
         let [was, is] = [self.before, &self.after]
-            .map(|session| columns_of(&session.sql_catalog(), name).unwrap_or_default());
+            .map(|session| columns_of(&session.sql_catalog(name), name).unwrap_or_default());
         let removed = was.iter().find(|(column, _)| is.iter().all(|(kept, _)| kept != column));
         removed.map(|(column, _)| format!("remove {column} from {name}"))
     }

@@ -2,6 +2,7 @@
 //! that of the configured schema registry.
 
 mod insert;
+mod names;
 mod pipeline;
 mod topic_names;
 
@@ -18,16 +19,21 @@ use crate::protocol::{Execute, random_id};
 use std::collections::BTreeSet;
 use wellhead_base::error::Cause;
 use wellhead_base::{Code, Error, Result, SqlState};
-use wellhead_session::identity::is_same_definition;
+use wellhead_expr::expr::Scalar;
+use wellhead_expr::{Field, Type};
+use wellhead_formats::format::Format;
 use wellhead_sql::SqlType;
+use wellhead_sql::parse::is_same_definition;
 use wellhead_sql::parse::{with_fixed_scale, with_millis};
 use wellhead_sql::syntax::{CreateSink, Parsed, Statement};
 use wellhead_sql::typing::SUM_TYPE;
-use wellhead_streams::plan::{JsonText, NodeOp, Plan, Source};
-use wellhead_streams::sql::memory::parse_size;
-use wellhead_streams::sql::{self, Kind, Options};
-use wellhead_streams::{Field, Format, Scalar, TableColumns, Type, choose_table_columns};
-use wellhead_streams_sql::{OptimizerVersion, execute_optimized, reads};
+use wellhead_streams_engine::evolve::table_columns::{
+    TableColumns, choose as choose_table_columns,
+};
+use wellhead_streams_plan::{JsonText, NodeOp, Plan, Source};
+use wellhead_streams_sql as sql;
+use wellhead_streams_sql::memory::parse_size;
+use wellhead_streams_sql::{Kind, OptimizerVersion, Options, execute_optimized, reads};
 
 /// A query also costs threads and buffers, so tiny budgets must not multiply the queries of a node.
 const MEMORY_BYTES_MIN: u64 = 8_000_000;
@@ -50,7 +56,10 @@ pub fn compile(
     parsed: &Parsed,
     dependent: Option<&Object>,
 ) -> Result<Compiled> {
-    let (catalog, mut text) = (session.sql_catalog(), parsed.text.as_str());
+    let folded = names::folded(session, parsed)?;
+    let parsed = folded.as_ref().unwrap_or(parsed);
+    let catalog = names::catalog_for(session, &parsed.statement);
+    let mut text = parsed.text.as_str();
     let mut statement = &parsed.statement;
     if let Statement::DryRun(inner) = statement {
         (statement, text) = (inner, text.get("EXPLAIN".len()..).unwrap_or_default().trim_start());
@@ -284,7 +293,7 @@ impl Compiler<'_> {
 
     /// The catalog with a statement's topics. No column becomes narrower than `running` reads it.
     fn resolve(&self, statement: &Statement, running: Option<&Job>) -> Result<sql::Catalog> {
-        let (declared, running) = (self.session.sql_catalog(), self.sources_of(running));
+        let (declared, running) = (self.catalog.clone(), self.sources_of(running));
         Ok(self.session.resolve_in(declared, statement, &running)?.catalog)
     }
 
@@ -527,7 +536,7 @@ fn not_explainable() -> Error {
 
 fn parse_max_ahead(option: Option<String>) -> Result<Option<i64>> {
     let Some(text) = option else { return Ok(None) };
-    let duration_ms = wellhead_streams::expr::parse_duration(&text).ok().filter(|ms| *ms >= 0);
+    let duration_ms = wellhead_expr::expr::parse_duration(&text).ok().filter(|ms| *ms >= 0);
     duration_ms.map(Some).ok_or_else(|| {
         Error::sql(
             SqlState::InvalidParameterValue,

@@ -10,11 +10,10 @@ use wellhead_base::ids::topic_name_valid;
 use wellhead_base::{Error, Result, SqlState};
 use wellhead_broker::extension::{Identity, Kind, Operation};
 use wellhead_client::admin::{ConfigResource, ResourceType};
+use wellhead_formats::format::{Format, InputCheck};
 use wellhead_sql::syntax::RecoveryAction;
-use wellhead_streams::Format;
-use wellhead_streams::format::InputCheck;
-use wellhead_streams::plan::{Checked, NodeKind, NodeOp, Plan, Sink, SourceKind};
 use wellhead_streams::run::{App, EXCLUSION_PREFIX};
+use wellhead_streams_plan::{Checked, NodeKind, NodeOp, Plan, Sink, SourceKind};
 
 /// Warnings travel in every heartbeat.
 const TEXT_CHARS_MAX: usize = 700;

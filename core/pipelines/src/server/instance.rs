@@ -24,11 +24,11 @@ use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::{CLUSTER, ClientAccess, Identity, Kind, Operation};
 use wellhead_client::Admin;
+use wellhead_formats::topic_schema;
 use wellhead_sinks::{self as sinks, RunningSink};
-use wellhead_streams::ops::Functions;
-use wellhead_streams::plan::{NodeOp, Plan};
 use wellhead_streams::run::{App, Config, Confirmation, State, StoredWriter, StoredWriters};
-use wellhead_streams::topic_schema;
+use wellhead_streams_engine::ops::Functions;
+use wellhead_streams_plan::{NodeOp, Plan};
 
 /// A query's thread answers a probe between two batches, which shows that it makes progress.
 const PROBE_INTERVAL_MS: i64 = 1_000;

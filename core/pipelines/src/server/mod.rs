@@ -63,7 +63,7 @@ pub mod volume;
 #[cfg(test)]
 pub use {job::DORMANT, memory::MemoryLimit, node::FULL_DISK};
 
-use crate::catalog::{DesiredState, Object, ObjectId};
+use crate::catalog::{Catalog, DesiredState, Object, ObjectId};
 use crate::protocol::{
     ClientRequest, Definitions, InsertedRecord, NodeRequest, decode, encode, try_again,
 };
@@ -84,8 +84,8 @@ use wellhead_broker::extension::{
 };
 use wellhead_client::event_store::Derived;
 use wellhead_client::{Producer, ProducerRecord};
+use wellhead_formats::registry::Registry;
 use wellhead_session::stored::response;
-use wellhead_streams::registry::Registry;
 
 /// Stores and runs queries in a broker. It starts no thread until the cluster has a catalog.
 pub struct QueryServer {
@@ -146,23 +146,32 @@ impl QueryServer {
         self.node.host.check_sql_enabled()?;
 
         let session = || Session::open(&self.node, caller);
+        let without_statuses = || Session::without_statuses(&self.node, caller);
+        let session_of = |id| Session::open_for(&self.node, caller, |_| [id].into());
         Ok(match request {
-            ClientRequest::Execute(request) => encode(&statements::execute(&session()?, &request)?),
+            ClientRequest::Execute(request) => {
+                encode(&statements::execute(&without_statuses()?, &request)?)
+            }
             ClientRequest::DryRun { script, files } => {
                 encode(&statements::dry_run(&session()?, &script, &files)?)
             }
             ClientRequest::Status(id, revision) => {
-                let session = session()?;
+                let session = session_of(id)?;
                 let object = session.catalog.get(id).filter(|object| object.revision == revision);
                 encode(&object.filter(|o| session.may_manage(o)).map(|o| session.status(o)))
             }
             ClientRequest::Produce { topic, records } => {
                 encode(&self.produce(caller, &topic, &records)?)
             }
-            ClientRequest::Definitions => {
+            ClientRequest::Definitions(names) => {
+                let session = without_statuses()?;
                 let registry = self.node.registry_for(caller).and_then(|url| Registry::at(&url));
                 encode(&Definitions {
-                    relations: session()?.definitions().map(str::to_owned).collect(),
+                    relations: session
+                        .definitions(names.as_ref())
+                        .into_iter()
+                        .map(str::to_owned)
+                        .collect(),
                     registry: registry.ok().map(|registry| registry.redacted_url().to_owned()),
                 })
             }
@@ -174,16 +183,21 @@ impl QueryServer {
             ClientRequest::PrepareRestore(request) => {
                 encode(&reload::prepare_restore(&session()?, &request)?)
             }
-            ClientRequest::Upstream(topics) => encode(&upstream(&session()?, topics)),
-            ClientRequest::CatchUp(id) => encode(&catch_up(&session()?, id)?),
+            ClientRequest::Upstream(topics) => encode(&upstream(&without_statuses()?, topics)),
+            ClientRequest::CatchUp(id) => encode(&catch_up(&session_of(id)?, id)?),
             ClientRequest::ProjectionQueries(request) => {
                 encode(&projection::queries(&session()?, &request)?)
             }
             ClientRequest::AwaitProjection { name, id, wait_ms } => {
                 encode(&projection::await_input(&session()?, &name, id, wait_ms)?)
             }
-            ClientRequest::ReadWarnings(topics) => {
-                encode(&freshness::warnings(&session()?, topics))
+            ClientRequest::ReadWarnings(None) => encode(&freshness::warnings(&session()?, None)),
+            ClientRequest::ReadWarnings(Some(topics)) => {
+                let writers = |catalog: &Catalog| {
+                    catalog.upstream(&topics).iter().map(|(query, _)| query.id).collect()
+                };
+                let session = Session::open_for(&self.node, caller, writers)?;
+                encode(&freshness::warnings(&session, Some(topics)))
             }
         })
     }
@@ -195,11 +209,12 @@ impl QueryServer {
         }
 
         match request {
-            NodeRequest::Sync { known, report } => self.leader.run(&self.node, |machine, cx| {
-                let with_statuses = report.is_none();
-                report.map_or(Ok(()), |report| machine.heartbeat(cx, from, report))?;
-                Ok(encode(&machine.snapshot(cx.now_ms, known, with_statuses)))
-            }),
+            NodeRequest::Sync { known, report, statuses } => {
+                self.leader.run(&self.node, |machine, cx| {
+                    report.map_or(Ok(()), |report| machine.heartbeat(cx, from, report))?;
+                    Ok(encode(&machine.snapshot(cx.now_ms, known, statuses.as_ref())))
+                })
+            }
             NodeRequest::Commit { base, object, dependents } => {
                 let all = [vec![*object], dependents].concat();
                 self.leader

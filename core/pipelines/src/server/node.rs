@@ -7,7 +7,7 @@ use super::volume::Volume;
 use crate::catalog::{Catalog, ObjectId, from_stored, uses_registry};
 use crate::protocol::{NodeRequest, Report, Snapshot, Status, Version, decode, encode, try_again};
 use serde::de::DeserializeOwned;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -20,7 +20,7 @@ use wellhead_broker::extension::{ClientAccess, Host, Identity, Kind, Operation};
 use wellhead_client::admin::OffsetSpec;
 use wellhead_client::{Admin, TopicMetadata, TopicPartition};
 use wellhead_sinks::{Connections, Relation, Sink, User};
-use wellhead_streams::plan::JsonText;
+use wellhead_streams_plan::JsonText;
 
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const SYNC_TIMEOUT: Duration = Duration::from_secs(2);
@@ -118,14 +118,27 @@ impl Node {
         self.cached.lock().0
     }
 
-    /// Asks the leader for the catalog. With a report, this is a heartbeat.
-    pub fn sync(&self, report: Option<Report>) -> Result<Synced> {
-        if report.is_none() && !self.host.catalog_exists() {
+    /// Asks the leader for the catalog, and for the statuses of these objects (None: of all).
+    pub fn sync(&self, statuses: Option<BTreeSet<ObjectId>>) -> Result<Synced> {
+        if !self.host.catalog_exists() {
             return Ok(Synced::default());
         }
+        self.exchange(None, statuses)
+    }
+
+    /// The response has no statuses.
+    pub fn send_heartbeat(&self, report: Report) -> Result<Synced> {
+        self.exchange(Some(report), Some(BTreeSet::new()))
+    }
+
+    fn exchange(
+        &self,
+        report: Option<Report>,
+        statuses: Option<BTreeSet<ObjectId>>,
+    ) -> Result<Synced> {
         let (known, mut catalog) = self.cached.lock().clone();
         let Snapshot { version, update, statuses } = self
-            .call(self.leader()?, &NodeRequest::Sync { known, report }, SYNC_TIMEOUT)
+            .call(self.leader()?, &NodeRequest::Sync { known, report, statuses }, SYNC_TIMEOUT)
             .map_err(|e| try_again(format!("the catalog is unavailable: {}", e.message())))?;
         update.apply(&mut catalog);
         let mut cached = self.cached.lock();

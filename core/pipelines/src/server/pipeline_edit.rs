@@ -11,8 +11,8 @@ use crate::edit::impact::{Action, Impact, checked_plan};
 use crate::edit::obstacle::Refusal;
 use std::collections::BTreeMap;
 use wellhead_base::Error;
-use wellhead_session::identity::is_same_definition;
-use wellhead_streams::edit::{MatchRules, OutputEdit, output_edits};
+use wellhead_sql::parse::is_same_definition;
+use wellhead_streams_engine::evolve::edit::{MatchRules, OutputEdit, output_edits};
 
 type Edits = BTreeMap<String, OutputEdit>;
 
@@ -71,13 +71,13 @@ pub fn check(cascade: &Cascade<'_>, job: &mut Impact) -> Result<Vec<String>, Ref
 
     // A new column of a source reaches `SELECT *`, and its earlier records lack that anyway.
     let is_edited = !is_same_definition(&old.statement, &job.object.statement);
-    let (catalog, demands) = (cascade.after.sql_catalog(), job.object.edit.backfill == Some(true));
+    let demands = job.object.edit.backfill == Some(true);
     for (member, topic) in results() {
         let (name, edit) = (&member.name, &edits[topic]);
         let only_widens = edit.change.as_ref().is_some_and(|c| !c.rows && c.columns == c.added);
         if member.relation.is_stream
             && edit.leaves_old_rows
-            && (demands || !declines && catalog.is_materialized_view(name))
+            && (demands || !declines && cascade.after.sql_catalog(name).is_materialized_view(name))
             && (is_edited || !only_widens)
         {
             let pipeline = &job.object.name;

@@ -10,9 +10,9 @@ use crate::catalog::Object;
 use crate::edit::impact::{Action, Impact, checked_plan};
 use crate::edit::obstacle::Refusal;
 use crate::protocol::{Execute, Executed, Files, NodeRequest, try_again};
+use wellhead_base::ids::LOAD_PREFIX;
 use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::{Kind, Operation};
-use wellhead_session::LOAD_PREFIX;
 use wellhead_session::stored::protocol::Rebuild;
 use wellhead_sql::parse::parse_stored;
 

@@ -9,7 +9,7 @@ use crate::edit::impact::{Action, Impact, checked_plan};
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::Identity;
 use wellhead_client::admin::OffsetSpec;
-use wellhead_streams::edit::reads_column;
+use wellhead_streams_engine::evolve::edit::reads_column;
 
 /// Records the columns that an edit renames in a stream which keeps its records.
 pub fn record(node: &Node, job: &mut Impact) -> Result<()> {

@@ -15,11 +15,13 @@ use crate::edit::sequence;
 use crate::protocol::{Execute, Executed, random_id};
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::ClientAccess;
-use wellhead_session::identity::is_same_definition;
+use wellhead_sql::parse::is_same_definition;
 use wellhead_sql::parse::parse_stored;
-use wellhead_streams::edit::{MatchRules, OutputEdit, differs_in_unused_columns, output_edits};
-use wellhead_streams::plan::{Checked, SourceKind};
 use wellhead_streams::run::admin::Applications;
+use wellhead_streams_engine::evolve::edit::{
+    MatchRules, OutputEdit, differs_in_unused_columns, output_edits,
+};
+use wellhead_streams_plan::{Checked, SourceKind};
 
 /// Whether the stored object already does what the new one would.
 pub fn is_unchanged(old: &Object, new: &Object) -> bool {

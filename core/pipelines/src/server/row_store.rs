@@ -9,10 +9,10 @@ use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use wellhead_base::lock::Mutex;
 use wellhead_base::{Code, Error, Result};
-use wellhead_streams::RowVersion;
-use wellhead_streams::state::Rows;
-use wellhead_streams::state::lsm::{ExtentFile, LsmSnapshot, LsmTree, OnEntry};
-use wellhead_streams::state::packed::PackedTree;
+use wellhead_streams_engine::RowVersion;
+use wellhead_streams_engine::state::Rows;
+use wellhead_streams_engine::state::lsm::{ExtentFile, LsmSnapshot, LsmTree, OnEntry};
+use wellhead_streams_engine::state::packed::PackedTree;
 
 const CACHE_BYTES: usize = 6 << 20;
 const BUFFER_BYTES_MAX: usize = 2 << 20;

@@ -197,7 +197,8 @@ impl Runner {
             let report = Report { capacity_bytes, statuses: self.statuses() };
             let losses = report.statuses.iter().map(|(id, s)| (*id, Losses::of(s))).collect();
             let sent_ms = node.now_ms();
-            let Ok(synced) = node.sync(Some(report)).inspect_err(|e| tracing::debug!("{e}")) else {
+            let Ok(synced) = node.send_heartbeat(report).inspect_err(|e| tracing::debug!("{e}"))
+            else {
                 node.heartbeat.wait(HEARTBEAT_RETRY);
                 continue;
             };

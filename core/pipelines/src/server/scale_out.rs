@@ -26,8 +26,8 @@ use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_broker::extension::Identity;
 use wellhead_client::TopicPartition;
 use wellhead_client::admin::GroupDescription;
-use wellhead_streams::plan::SourceKind;
 use wellhead_streams::run::instances::{accepts_rows_in_flight, timing_dependence};
+use wellhead_streams_plan::SourceKind;
 
 /// Each start of a query fences every id that it has ever had.
 const INSTANCES_MAX: u16 = 64;

@@ -4,14 +4,14 @@ use super::node::{Node, REQUEST_TIMEOUT, Synced};
 use super::shadowing;
 use crate::catalog::{Catalog, Object, ObjectId, sql_catalog};
 use crate::protocol::{Status, Version};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::{Error, Result};
 use wellhead_broker::extension::{CLUSTER, Identity, Kind, Operation};
 use wellhead_session::{Resolver, Scope, Topics};
 use wellhead_sql::syntax::Statement;
-use wellhead_streams::plan::Source;
-use wellhead_streams::sql;
+use wellhead_streams_plan::Source;
+use wellhead_streams_sql as sql;
 
 #[derive(Clone)]
 pub struct Session<'a> {
@@ -27,6 +27,25 @@ pub struct Session<'a> {
 impl<'a> Session<'a> {
     pub fn open(node: &'a Node, caller: &'a Identity) -> Result<Session<'a>> {
         Ok(Session::new(node, caller, node.sync(None)?))
+    }
+
+    /// A session with the statuses of only some objects, so that its cost does not depend on the
+    /// number of queries.
+    pub fn open_for(
+        node: &'a Node,
+        caller: &'a Identity,
+        wanted: impl Fn(&Catalog) -> BTreeSet<ObjectId>,
+    ) -> Result<Session<'a>> {
+        let ids = wanted(&node.cached_catalog());
+        let mut synced = node.sync(Some(ids.clone()))?;
+        if !wanted(&synced.catalog).is_subset(&ids) {
+            synced = node.sync(None)?;
+        }
+        Ok(Session::new(node, caller, synced))
+    }
+
+    pub fn without_statuses(node: &'a Node, caller: &'a Identity) -> Result<Session<'a>> {
+        Session::open_for(node, caller, |_| BTreeSet::new())
     }
 
     pub fn new(node: &'a Node, caller: &'a Identity, synced: Synced) -> Session<'a> {
@@ -103,15 +122,26 @@ impl<'a> Session<'a> {
         self.catalog.find(name, |object| self.is_visible(object))
     }
 
-    /// The definitions of the visible relations.
-    pub fn definitions(&self) -> impl Iterator<Item = &str> {
-        let visible = self.catalog.live().filter(|object| self.is_visible(object));
-        let usable = visible.filter(|object| !shadowing::is_overridden(self, object));
-        usable.filter_map(|object| Some(object.relation.as_ref()?.definition.as_str()))
+    /// The definitions of the visible relations among these names (None: among all), and of what
+    /// their views read.
+    pub fn definitions<'s>(&'s self, names: Option<&'s BTreeSet<String>>) -> Vec<&'s str> {
+        let mut objects = match names {
+            Some(names) => self.catalog.with_view_inputs(names),
+            None => self.catalog.live().collect(),
+        };
+        objects.retain(|object| self.is_visible(object) && !shadowing::is_overridden(self, object));
+        objects.iter().filter_map(|o| Some(o.relation.as_ref()?.definition.as_str())).collect()
     }
 
-    pub fn sql_catalog(&self) -> sql::Catalog {
-        sql_catalog(self.definitions(), self.node.registry_for(self.caller).ok().as_deref())
+    /// The SQL catalog of those definitions.
+    pub fn sql_catalog_of(&self, names: Option<&BTreeSet<String>>) -> sql::Catalog {
+        let registry = self.node.registry_for(self.caller).ok();
+        sql_catalog(self.definitions(names).into_iter(), registry.as_deref())
+    }
+
+    /// The SQL catalog of one name.
+    pub fn sql_catalog(&self, name: &str) -> sql::Catalog {
+        self.sql_catalog_of(Some(&[name.to_owned()].into()))
     }
 
     /// Adds the undeclared topics that a statement reads to a catalog. The caller's ACLs apply.
@@ -125,8 +155,11 @@ impl<'a> Session<'a> {
         let client = self.node.admin(self.caller)?;
         let properties = client.access.properties();
         let topics = Topics { admin: client.admin.clone(), properties, timeout: REQUEST_TIMEOUT };
-        let none = || Ok(sql::Catalog::new());
-        let mut resolver = Resolver::new(declared, &none, &topics);
+        // `declared` has what the statement names. Only an error's suggestion needs the others.
+        let others = |names: Option<_>| {
+            Ok(names.map_or_else(|| self.sql_catalog_of(None), |_| sql::Catalog::new()))
+        };
+        let mut resolver = Resolver::new(declared, &others, &topics);
         resolver.running = running;
         let scope = resolver.resolve(statement)?;
         // Other users would take the topic for the object.

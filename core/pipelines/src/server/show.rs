@@ -5,8 +5,8 @@ use crate::catalog::{Member, Object, Work, from_stored};
 use crate::protocol::Executed;
 use serde_json::{Value, json};
 use wellhead_base::Result;
-use wellhead_streams::plan::{Checked, Plan};
-use wellhead_streams::{Field, Type};
+use wellhead_expr::{Field, Type};
+use wellhead_streams_plan::{Checked, Plan};
 
 /// The columns of all jobs, the nodes of each query's instances, and the graphs of any pipelines.
 pub fn queries(session: &Session<'_>, is_wanted: fn(&Object) -> bool) -> Executed {

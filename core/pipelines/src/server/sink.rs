@@ -12,17 +12,17 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_broker::extension::{Identity, Operation};
 use wellhead_client::Admin;
 use wellhead_client::admin::{ConfigResource, OffsetSpec, ResourceType};
+use wellhead_expr::expr::{Expr, PSEUDO};
 use wellhead_sinks::{
     Environment, Inspector, Relation, RelationDetails, RunningSink, Sink, TopicOffsets,
 };
 use wellhead_sql::parse_query;
 use wellhead_sql::plan::rewrite;
 use wellhead_sql::syntax::Statement;
-use wellhead_streams::expr::{Expr, PSEUDO};
-use wellhead_streams::plan::{NodeOp, Plan, Source};
 use wellhead_streams::run::CleanupPolicy;
 use wellhead_streams::run::admin::Applications;
-use wellhead_streams::sql;
+use wellhead_streams_plan::{NodeOp, Plan, Source};
+use wellhead_streams_sql as sql;
 use wellhead_streams_sql::execute;
 
 /// Among the stored options of a sink with METADATA columns.

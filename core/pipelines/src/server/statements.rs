@@ -15,12 +15,12 @@ use crate::protocol::{
 use std::cell::RefCell;
 use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_broker::extension::Operation;
+use wellhead_expr::limits::LimitScope;
 use wellhead_session::parse_script;
 use wellhead_session::stored::protocol::Effect;
 use wellhead_session::stored::script;
 use wellhead_sql::parse::with_column;
 use wellhead_sql::syntax::{Action, Change, Kind, Options, Parsed, Show, Statement, option};
-use wellhead_streams::LimitScope;
 use wellhead_streams::run::history;
 use wellhead_streams_sql::declared_history_ms;
 
@@ -30,20 +30,43 @@ const UNAUTHORIZED_BYTES_MAX: usize = 64 << 10;
 const KEY_INDEX: [(&str, &str); 2] =
     [("wellhead.key.index", "true"), ("wellhead.key.partitioner", "consistent")];
 
+/// `session` needs no statuses.
 pub fn execute(session: &Session<'_>, request: &Execute) -> Result<Executed> {
-    if let Some(done) = session.catalog.all().find(|o| o.revision == request.request_id) {
-        session.check_may_manage(done)?;
-        return Ok(changed(
-            done,
-            Executed::message(format!("Applied the statement to {}", done.name)),
-        ));
+    if let Some(done) = retried(session, request)? {
+        return Ok(done);
     }
     if request.text.len() > UNAUTHORIZED_BYTES_MAX {
         session.authorize_cluster(Operation::Create)?;
     }
     on_planner_thread(session, &|| match &parse_request(&request.text)?[..] {
-        [statement] => Execution::new(session, request, statement).run(),
+        [statement] if adds_object(session, statement) => {
+            Execution::new(session, request, statement).run()
+        }
+        [statement] => {
+            let session = Session::open(session.node, session.caller)?;
+            match retried(&session, request)? {
+                Some(done) => Ok(done),
+                None => Execution::new(&session, request, statement).run(),
+            }
+        }
         _ => Err(Error::new(Code::INVALID_REQUEST, "a request must have one statement")),
+    })
+}
+
+/// The result of a request that has been committed already.
+fn retried(session: &Session<'_>, request: &Execute) -> Result<Option<Executed>> {
+    let Some(done) = session.catalog.all().find(|o| o.revision == request.request_id) else {
+        return Ok(None);
+    };
+    session.check_may_manage(done)?;
+    Ok(Some(changed(done, Executed::message(format!("Applied the statement to {}", done.name)))))
+}
+
+/// Whether it creates a name that nothing has or reads, and so depends on no query's status.
+fn adds_object(session: &Session<'_>, parsed: &Parsed) -> bool {
+    parsed.statement.created_name().is_some_and(|name| {
+        let mut used = session.catalog.live().flat_map(|object| &object.uses);
+        session.catalog.named(name).is_none() && !used.any(|used| used.eq_ignore_ascii_case(name))
     })
 }
 
@@ -89,7 +112,7 @@ fn parse_request(text: &str) -> Result<Vec<Parsed>> {
 /// A change of rows runs in the client, so a dry run can neither check it nor count its rows.
 fn unchecked_change(parsed: &Parsed, change: &Change) -> Result<String> {
     let (table, line) = (&change.table, parsed.position.line);
-    if let Action::Create { .. } = change.action {
+    if let Action::Create { .. } = *change.action {
         let why = format!("a dry run cannot know the columns of {table}: declare them, and INSERT");
         return Err(parsed.position.annotate(&Error::invalid_arg(why)));
     }
@@ -346,7 +369,7 @@ impl<'a> Execution<'a> {
     /// The kinds of objects that DROP accepts for this keyword.
     fn kinds(&self, kind: Kind, name: &str) -> [&'static str; 2] {
         let kind = if kind == Kind::Stream { "stream" } else { "table" };
-        let is_either = self.session.sql_catalog().is_materialized_view(name);
+        let is_either = self.session.sql_catalog(name).is_materialized_view(name);
         if is_either { ["stream", "table"] } else { [kind, "view"] }
     }
 
@@ -357,7 +380,7 @@ impl<'a> Execution<'a> {
         let object = self.managed(name)?;
         let (name, kind) = (&object.name, object.kind());
         if !kinds.contains(&kind) {
-            if object.job.is_some() && self.session.sql_catalog().is_materialized_view(name) {
+            if object.job.is_some() && self.session.sql_catalog(name).is_materialized_view(name) {
                 let why = format!("{name} is a materialized view: DROP MATERIALIZED VIEW {name}");
                 return Err(Error::sql(SqlState::WrongObjectType, why));
             }
@@ -400,7 +423,8 @@ impl<'a> Execution<'a> {
         if_not_exists: bool,
     ) -> Result<Executed> {
         let object = self.managed(table)?;
-        let columns = self.session.sql_catalog().column_names(&object.name).unwrap_or_default();
+        let columns =
+            self.session.sql_catalog(table).column_names(&object.name).unwrap_or_default();
         if columns.iter().any(|name| name.eq_ignore_ascii_case(column)) {
             let message = format!("{} already has a column {column}", object.name);
             return if if_not_exists {

@@ -33,11 +33,11 @@ use wellhead_client::consumer::{Released, TransactionGate};
 use wellhead_client::{
     Consumer, Event, OFFSET_BEGINNING, RecordSet, TopicMetadata, TopicPartition,
 };
-use wellhead_streams::format::{CloudEventReader, Decoder, InputCheck, SourceDecoder};
-use wellhead_streams::logical::SqlType;
-use wellhead_streams::plan::Source;
-use wellhead_streams::state::rows::{self, Layout, Rows};
-use wellhead_streams::{Field, Type};
+use wellhead_expr::Type;
+use wellhead_formats::format::{CloudEventReader, Decoder, InputCheck, SourceDecoder};
+use wellhead_streams_engine::state::rows;
+use wellhead_streams_engine::state::rows::{Layout, Rows};
+use wellhead_streams_plan::Source;
 
 /// Beyond this number, the least recently used view of a node is closed.
 const VIEWS_MAX: usize = 64;
@@ -82,9 +82,8 @@ impl Views {
         caller: &Identity,
         table: &Object,
         source: Source,
-        columns: ViewColumns,
     ) -> Result<Arc<View>> {
-        let new = Arc::new(View::new(node, caller, table, source, columns)?);
+        let new = Arc::new(View::new(node, caller, table, source)?);
         let mut open = self.open.lock();
         if self.is_closed.load(Ordering::SeqCst) {
             return Err(try_again("the node is shutting down"));
@@ -124,17 +123,8 @@ impl Views {
     }
 }
 
-/// The fields of a view's rows, key first.
-pub struct ViewColumns {
-    pub fields: Vec<Field>,
-    pub types: Vec<SqlType>,
-    /// The indexes of those that `*` lists.
-    pub listed: Vec<usize>,
-}
-
 pub struct View {
     pub source: Source,
-    pub columns: ViewColumns,
     relation: Option<Relation>,
     topic: TopicMetadata,
     consumer: Consumer,
@@ -162,13 +152,7 @@ struct Progress {
 }
 
 impl View {
-    fn new(
-        node: &Node,
-        caller: &Identity,
-        table: &Object,
-        source: Source,
-        columns: ViewColumns,
-    ) -> Result<View> {
+    fn new(node: &Node, caller: &Identity, table: &Object, source: Source) -> Result<View> {
         let client = node.admin(caller)?;
         let topic = client.topic(&source.topic)?.ok_or_else(|| {
             let why = format!("the topic {} of {} does not exist", source.topic, table.name);
@@ -184,7 +168,6 @@ impl View {
         consumer.deliver_markers();
         Ok(View {
             source,
-            columns,
             relation: table.relation.clone(),
             topic,
             consumer,

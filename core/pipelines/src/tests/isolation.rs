@@ -287,7 +287,7 @@ fn a_transient_query_fails_beyond_its_budget() {
     let directory = tempfile::tempdir().unwrap();
     let (_broker, user) = open(directory.path(), &[]);
     user.run(&format!("{ORDERS} INSERT INTO orders VALUES {}", ["('tea', 100000)"; 10].join(",")));
-    let builder = wellhead_streams::build::Builder::new();
+    let builder = wellhead_streams_sql::build::Builder::new();
     let select = builder.sql(&format!("{ORDERS} SELECT repeat(item, n) AS x FROM orders")).unwrap();
     let (node, plan) = (select.stream().unwrap().node(), builder.plan().unwrap());
     let run = |bytes: usize| {
@@ -306,7 +306,7 @@ fn a_transient_join_returns_between_the_steps_of_one_batch() {
     let (_broker, user) = open(directory.path(), &[]);
     let stream = "CREATE STREAM t (k int, n int) WITH (partitions = 1);";
     user.run(&format!("{stream} INSERT INTO t VALUES {}", ["(1, 1)"; 200].join(",")));
-    let builder = wellhead_streams::build::Builder::new();
+    let builder = wellhead_streams_sql::build::Builder::new();
     let join = "SELECT count(*) AS c FROM t a JOIN t b ON a.k = b.k GROUP BY a.n + b.n";
     let node = builder.sql(&format!("{stream} {join}")).unwrap().table().unwrap().node();
     let mut client = user.properties.clone();

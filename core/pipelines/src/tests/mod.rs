@@ -35,8 +35,9 @@ use wellhead_broker::ExtendedBroker;
 use wellhead_client::{
     Admin, Consumer, Event, OFFSET_BEGINNING, Producer, ProducerRecord, TopicPartition,
 };
+use wellhead_expr::chunk::Chunk;
+use wellhead_formats::format::Format;
 use wellhead_session::{Connection, Output, Parameters};
-use wellhead_streams::{Chunk, Format};
 
 type Broker = ExtendedBroker<QueryServer>;
 
@@ -102,7 +103,7 @@ impl User {
     /// Runs a script on a connection of its own, so that nothing temporary outlasts it.
     fn execute_with(&self, script: &str, parameters: &Parameters) -> Result<Output> {
         let mut connection = self.connection.lock().duplicate();
-        connection.execute(script, parameters, &mut || true)
+        connection.run(script, parameters, &mut || true)
     }
 
     fn execute(&self, script: &str) -> Result<Output> {

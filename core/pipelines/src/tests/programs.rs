@@ -3,9 +3,9 @@
 use super::*;
 use serde_json::json;
 use wellhead_client::admin::{AlterOp, ConfigChange, ConfigResource, ResourceType};
-use wellhead_streams::build::Builder;
-use wellhead_streams::ops::Functions;
 use wellhead_streams::run::{App, Config};
+use wellhead_streams_engine::ops::Functions;
+use wellhead_streams_sql::build::Builder;
 
 const UNION: &str = "VIEW v AS SELECT n FROM totals UNION ALL SELECT n FROM totals";
 const CHANGES: &str = "STREAM v AS SELECT n FROM totals";

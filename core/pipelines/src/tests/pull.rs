@@ -4,26 +4,30 @@ use super::*;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::json;
 use wellhead_client::admin::NewTopic;
+use wellhead_expr::Schema;
 use wellhead_session::Notice;
-use wellhead_session::stored::protocol::{self, ClientRequest, Condition, FoundRows, Lookup};
+use wellhead_session::stored::protocol::{self, ClientRequest, FoundRows, Lookup};
 use wellhead_session::stored::response::{decode as decode_response, encode_request};
-use wellhead_streams::Schema;
-use wellhead_streams::state::rows::{Layout, decode};
-
-fn lookup(table: &str, key: &[(&str, Value)]) -> Lookup {
-    let condition = |(column, value): &(&str, Value)| Condition {
-        column: (*column).to_owned(),
-        value: value.clone(),
-    };
-    let conditions = key.iter().map(condition).collect();
-    Lookup { table: table.to_owned(), conditions, fresh: true, ..Lookup::default() }
-}
+use wellhead_streams_engine::keys::Keys;
+use wellhead_streams_engine::state::rows::{Layout, decode};
 
 /// These send the request themselves. A connection would hide its failure behind a scan.
 impl User {
     /// The rows whose key begins with these values, sorted by key, and the warning.
     pub(super) fn pull(&self, table: &str, key: &[(&str, Value)]) -> Result<(Value, String)> {
-        self.send_lookup(lookup(table, key))
+        let catalog = self.client.catalog(None, TIMEOUT)?;
+        let schema =
+            catalog.find(table).map_or(Schema::new(Vec::new(), 0)?, |found| found.2.clone());
+        let leading = &key[..key.len().min(schema.key_len())];
+        let range = Keys::of(leading.iter().map(|(_, value)| value.clone())).bind(&schema)?;
+        let lookup = Lookup {
+            table: table.to_owned(),
+            revision: catalog.revision(table).unwrap_or(0),
+            key: BASE64_STANDARD.encode(range.prefix(leading.len()).unwrap_or_default()),
+            limit: None,
+            fresh: true,
+        };
+        self.send_lookup(lookup, schema.fields().to_vec())
     }
 
     #[track_caller]
@@ -33,14 +37,18 @@ impl User {
         e.code
     }
 
-    fn send_lookup(&self, lookup: Lookup) -> Result<(Value, String)> {
+    fn send_lookup(
+        &self,
+        lookup: Lookup,
+        fields: Vec<wellhead_expr::Field>,
+    ) -> Result<(Value, String)> {
         let (request, mut response) = (encode_request(&ClientRequest::Lookup(lookup)), Ok(vec![]));
         until("the table", || {
             response = decode_response(self.admin.extension_request(&request, TIMEOUT));
             !response.as_ref().is_err_and(|e| e.code == Code::COORDINATOR_LOAD_IN_PROGRESS)
         });
 
-        let FoundRows { fields, rows, warnings, .. } = protocol::decode(&response?)?;
+        let FoundRows { rows, warnings } = protocol::decode(&response?)?;
         let rows: Vec<_> = rows.iter().map(|row| BASE64_STANDARD.decode(row).unwrap()).collect();
         let types: Vec<_> = fields.iter().map(|field| field.ty.clone()).collect();
         let columns = decode(&types, rows.iter().map(|row| Some(&row[..])), Layout::Plain)?;
@@ -63,14 +71,11 @@ fn equalities_select_a_key_or_a_prefix_and_other_conditions_need_a_scan() {
     let w = |w: i64| ("w", json!(w));
     for (key, expected) in [
         (vec![a.clone()], &[1, 2, 3][..]),
-        (vec![w(-1), a.clone()], &[1]),
-        (vec![a.clone(), w(1)], &[]),
-        (vec![b.clone()], &[5]),
+        (vec![a.clone(), w(-1)], &[1]),
+        (vec![a, w(1)], &[]),
+        (vec![b], &[5]),
     ] {
         assert_eq!(column_of(&user.pull("t", &key).unwrap().0, "v"), expected, "{key:?}");
-    }
-    for key in [vec![w(1)], vec![a.clone(), ("v", json!(1))], vec![a, b]] {
-        assert_eq!(user.refused_pull("t", &key, "leading columns"), Code::NOT_IMPLEMENTED);
     }
 
     for (clauses, expected) in [
@@ -78,6 +83,7 @@ fn equalities_select_a_key_or_a_prefix_and_other_conditions_need_a_scan() {
         ("w = -1 AND 'a' = K", &[1]),
         ("k = 'a' AND k = 'b'", &[]),
         ("k = NULL", &[]),
+        ("w = 1 ORDER BY v", &[4, 5]),
         ("k = 'a' AND v = 1", &[1]),
         ("k = 'a' AND w = 2.0", &[2]),
         ("k = 'a' AND 2 < w", &[3]),
@@ -107,7 +113,7 @@ fn windowed_and_keyless_tables_are_looked_up_with_a_warning_while_paused() {
         assert!(warning.contains("days is paused"), "{warning}");
         column_of(&rows, "n")
     };
-    let key = [("k", json!("a")), ("window_start", json!("2024-01-02"))];
+    let key = [("k", json!("a")), ("window_start", json!(1_704_153_600_000i64))];
     assert_eq!(counts("days", &key[..1]), [1, 2]);
     assert_eq!(counts("days", &key), [2]);
     assert_eq!(counts("overall", &[]), [3]);

@@ -5,9 +5,8 @@ use crate::catalog::to_json;
 use crate::protocol::Execute;
 use serde_json::json;
 use wellhead_base::env::Rng;
-use wellhead_session::identity::is_same_definition;
 use wellhead_session::stored::response;
-use wellhead_sql::parse::SimpleSelect;
+use wellhead_sql::parse::is_same_definition;
 
 #[test]
 fn a_replacement_keeps_offsets_and_rebuilds_state_and_a_drop_cleans_up() {
@@ -190,7 +189,6 @@ fn mutated_statements_cause_no_panic() {
             mutated[at] = all.get(rng.below(2 * all.len() as u64) as usize).unwrap_or(&"");
         }
         let script = mutated.join(" ");
-        SimpleSelect::parse(&script);
         for statement in wellhead_session::parse_script(&script).unwrap_or_default() {
             let again = wellhead_session::parse_script(&statement.text);
             assert_eq!(again.expect(&script).len(), 1, "{script}");

@@ -2,27 +2,29 @@
 
 use super::{Client, Options};
 use crate::backend::{Described, Effect};
-use crate::command::Command;
-use crate::copy::{CopyFormat, CopyOut};
 use crate::error::{self, SqlError, SqlResult};
 use crate::rows::{COPY_HEADER, Field, Layout, RowWriter, Watch, Written};
 use crate::spool::{Spool, SpooledRows};
-use crate::types::{Base, PgType};
 use pgwire::messages::copy::{CopyData, CopyDone, CopyOutResponse};
 use pgwire::messages::data::{FieldDescription, RowDescription};
 use pgwire::messages::extendedquery::PortalSuspended;
 use pgwire::messages::response::CommandComplete;
 use wellhead_base::SqlState;
-use wellhead_session::{Parameters, RowSink};
+use wellhead_session::{Parameters, Prepared, RowSink};
+use wellhead_sql::parse::command_tag;
+use wellhead_sql::syntax::{Command, Parsed, Statement};
+use wellhead_sql::syntax::{CopyFormat, CopyOptions};
+use wellhead_sql::system::types::{Base, PgType};
 
 #[derive(Clone, Copy)]
 pub struct Execution<'a> {
-    pub command: &'a Command,
+    /// With the values of its placeholders. An edit takes its dependents from it.
+    pub script: &'a [Parsed],
+    pub at: usize,
+    /// Its prepared form and its values, if it has one statement.
+    pub prepared: Option<(&'a Prepared, &'a Parameters)>,
     /// What the client expects.
     pub fields: &'a [Field],
-    pub parameters: Option<&'a Parameters>,
-    /// The next statements of its script.
-    pub following: &'a [&'a str],
     pub is_limited: bool,
 }
 
@@ -48,19 +50,27 @@ impl Client<'_> {
         Watch::new(self.socket, &self.key.is_canceled, self.options.timeout)
     }
 
-    pub(super) fn describe_command(
+    pub(super) fn describe_statement(
         &mut self,
-        command: &Command,
+        parsed: &Parsed,
         declared: &[Option<PgType>],
     ) -> SqlResult<Described> {
-        self.backend.transaction.check_accepts(command)?;
-        let fields = match (command, command.sql()) {
-            (_, Some(text)) => return self.backend.describe(text, declared),
-            (Command::Show(name), _) => {
+        self.backend.transaction.check_accepts(Some(&parsed.statement))?;
+        let fields = match &parsed.statement {
+            Statement::Session(Command::Copy(rows, _)) => {
+                return self.describe_statement(rows, declared);
+            }
+            Statement::Session(Command::Show(name)) => {
                 let name = self.backend.settings.get(name)?.0;
                 vec![Field { name, ty: Base::Text.into(), is_binary: false, checks_name: false }]
             }
-            _ => Vec::new(),
+            Statement::Session(_) => Vec::new(),
+            _ => {
+                let mut watch =
+                    Watch::new(self.socket, &self.key.is_canceled, self.options.timeout);
+                let described = self.backend.describe(parsed, declared, &mut || watch.goes_on());
+                return watch.stop.map_or(described, Err);
+            }
         };
         Ok(Described { parameters: declared.to_vec(), fields })
     }
@@ -74,24 +84,30 @@ impl Client<'_> {
     }
 
     pub(super) fn execute(&mut self, execution: Execution<'_>) -> SqlResult<Completed> {
-        self.backend.transaction.check_accepts(execution.command)?;
-        let (tag, (effect, written)) = match execution.command {
-            Command::Copy(copy) => return self.copy(copy, execution),
-            Command::Sql { tag, .. } => (tag.as_str(), self.write_rows(execution, None)?),
-            Command::Show(_) => ("SHOW", self.write_rows(execution, None)?),
-            other => {
-                let tag = self.run_own(other)?;
-                self.apply_settings();
-                return self.without_rows(tag, Count::None);
+        let parsed = &execution.script[execution.at];
+        self.backend.transaction.check_accepts(Some(&parsed.statement))?;
+        let (effect, Written { spool, count, .. }) = match &parsed.statement {
+            Statement::Session(Command::Copy(rows, options)) => {
+                let script = std::slice::from_ref(&**rows);
+                return self
+                    .copy(options, Execution { script, at: 0, prepared: None, ..execution });
             }
+            Statement::Session(command) if !matches!(command, Command::Show(_)) => {
+                let tag =
+                    self.run_own(command)?.map_or_else(|| command_tag(&parsed.text), Into::into);
+                self.apply_settings();
+                return self.without_rows(&tag, Count::None);
+            }
+            _ => self.write_rows(execution, None)?,
         };
 
-        let Written { spool, count, .. } = written;
-        let (tag, count) = match effect.verb.filter(|_| tag != "TRUNCATE TABLE") {
-            Some(verb) => {
-                (verb, effect.count.map_or(Count::Sent(count - spool.rows), Count::Fixed))
-            }
-            None => (tag, Count::None),
+        let truncates = effect.verb == Some("DELETE") && command_tag(&parsed.text) != "DELETE";
+        let (tag, count) = match effect.verb.filter(|_| !truncates) {
+            Some(verb) => (
+                verb.to_owned(),
+                effect.count.map_or(Count::Sent(count - spool.rows), Count::Fixed),
+            ),
+            None => (command_tag(&parsed.text), Count::None),
         };
         let (memory_bytes, tag) = (spool.memory.capacity(), tag.chars().take(64).collect());
         Ok(Completed { rows: spool.into_reader()?, memory_bytes, tag, count })
@@ -115,21 +131,21 @@ impl Client<'_> {
 
     fn write_rows(
         &mut self,
-        Execution { command, fields, parameters, following, is_limited }: Execution<'_>,
-        copy: Option<&CopyOut>,
+        Execution { script, at, prepared, fields, is_limited }: Execution<'_>,
+        copy: Option<&CopyOptions>,
     ) -> SqlResult<(Effect, Written)> {
         let Options { zone, timeout, allows_incomplete } = self.options;
         let layout = Layout { fields, copy, zone, is_limited, allows_incomplete };
         let watch = Watch::new(self.socket, &self.key.is_canceled, timeout);
         let mut writer = RowWriter::new(watch, layout, &self.server.limits.disk);
-        let outcome = match command {
-            Command::Show(name) => self.backend.settings.get(name).and_then(|(_, value)| {
-                Ok(writer.message(value.to_owned()).map(|()| Effect::default())?)
-            }),
-            _ => {
-                let text = command.sql().expect("any other command with rows is the engine's");
-                self.backend.run(text, parameters, following, &mut writer)
+        let outcome = match &script[at].statement {
+            Statement::Session(Command::Show(name)) => {
+                let found = self.backend.settings.get(name);
+                found
+                    .and_then(|(_, value)| Ok(writer.message(value.to_owned())?))
+                    .map(|()| Effect::default())
             }
+            _ => self.backend.run(script, at, prepared, &mut writer),
         };
         // A change has happened even if its RETURNING cannot be sent.
         self.changes += usize::from(std::mem::take(&mut self.backend.has_changed));
@@ -143,7 +159,7 @@ impl Client<'_> {
         Ok((effect, written))
     }
 
-    fn copy(&mut self, copy: &CopyOut, execution: Execution<'_>) -> SqlResult<Completed> {
+    fn copy(&mut self, copy: &CopyOptions, execution: Execution<'_>) -> SqlResult<Completed> {
         let (fields, is_binary) = (execution.fields, copy.format == CopyFormat::Binary);
         if fields.is_empty() {
             return Err(SqlError::new(
@@ -156,8 +172,8 @@ impl Client<'_> {
         if copy.has_header && !is_binary {
             let mut line = Vec::new();
             for (at, field) in fields.iter().enumerate() {
-                line.extend((at > 0).then_some(copy.delimiter()));
-                copy.write_field(Some(field.name.as_bytes()), &mut line);
+                line.extend((at > 0).then_some(crate::copy::delimiter(copy)));
+                crate::copy::write_field(copy, Some(field.name.as_bytes()), &mut line);
             }
             line.push(b'\n');
             self.socket.send(&CopyData::new(line.into()));
@@ -179,10 +195,11 @@ impl Client<'_> {
         Ok(Completed { rows, memory_bytes: 0, tag: tag.to_owned(), count })
     }
 
-    /// Runs a command that concerns only the connection, and returns its tag.
-    fn run_own(&mut self, command: &Command) -> SqlResult<&'static str> {
+    /// Runs a command that concerns only the connection, and returns its tag unless that is its
+    /// first word.
+    fn run_own(&mut self, command: &Command) -> SqlResult<Option<&'static str>> {
         let (transaction, settings) = (&mut self.backend.transaction, &mut self.backend.settings);
-        Ok(match command {
+        Ok(Some(match command {
             Command::Begin => {
                 transaction.begin(settings);
                 "BEGIN"
@@ -196,7 +213,7 @@ impl Client<'_> {
             }
             Command::Commit | Command::Rollback => {
                 self.portals.clear();
-                transaction.end(*command == Command::Commit, settings)
+                transaction.end(matches!(command, Command::Commit), settings)
             }
             Command::Savepoint(name) => {
                 transaction.add_savepoint(name, settings).map(|()| "SAVEPOINT")?
@@ -205,8 +222,8 @@ impl Client<'_> {
             Command::RollbackTo(name) => {
                 transaction.roll_back_to(name, settings).map(|()| "ROLLBACK")?
             }
-            Command::Set { name, value, is_local, tag } => {
-                settings.set(name, value.as_deref(), *is_local).map(|()| *tag)?
+            Command::Set { name, value, is_local } => {
+                return settings.set(name, value.as_deref(), *is_local).map(|()| None);
             }
             Command::ResetAll => {
                 settings.reset_all();
@@ -231,10 +248,13 @@ impl Client<'_> {
                 self.backend.discard_temporaries();
                 "DISCARD ALL"
             }
-            Command::Ignored(tag) => tag,
-            Command::Sql { .. } | Command::Copy(_) | Command::Show(_) => {
-                unreachable!("it may have rows")
-            }
-        })
+            Command::Ignored => return Ok(None),
+            Command::Copy(..) | Command::Show(_) => unreachable!("it has rows"),
+        }))
     }
+}
+
+/// The rows of COPY have messages of their own.
+pub fn is_copy(parsed: &Parsed) -> bool {
+    matches!(parsed.statement, Statement::Session(Command::Copy(..)))
 }

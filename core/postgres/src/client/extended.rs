@@ -1,17 +1,15 @@
 //! The extended query protocol: prepared statements, and the portals that bind values to them.
 //!
-//! A statement is described once, and each execution must have the described types. The engine
-//! plans it again each time, with the values as literals, unless it is a lookup by key.
+//! A statement is described once, and each execution must have the described types. It keeps
+//! only its text, because the connection bounds the memory of the statements that stay parsed.
 
 use super::Client;
-use super::execute::{Completed, Execution};
+use super::execute::{Completed, Execution, is_copy};
 use crate::backend::Described;
-use crate::command::{Command, count_placeholders, split};
 use crate::decode;
 use crate::error::{SqlError, SqlResult};
 use crate::limits::Reservation;
 use crate::rows::Field;
-use crate::types::{Base, PgType};
 use crate::wire::{BUFFER_BYTES, violation};
 use pgwire::messages::data::{NoData, ParameterDescription};
 use pgwire::messages::extendedquery::{
@@ -20,7 +18,9 @@ use pgwire::messages::extendedquery::{
 use pgwire::messages::response::EmptyQueryResponse;
 use std::rc::Rc;
 use wellhead_base::SqlState;
-use wellhead_session::{Connection, Parameters};
+use wellhead_session::Parameters;
+use wellhead_sql::parse::command_tag;
+use wellhead_sql::system::types::{Base, PgType};
 
 const STATEMENTS_MAX: usize = 4096;
 const PORTALS_MAX: usize = 64;
@@ -30,12 +30,11 @@ const OVERHEAD_BYTES: usize = 128;
 const UNSPECIFIED: [u32; 2] = [0, 705];
 
 pub struct Prepared {
-    /// None for an empty statement.
-    command: Option<Command>,
+    text: String,
+    is_copy: bool,
     parameters: Vec<Option<PgType>>,
     /// Some statements can be described only with their values, such as a window's size.
     fields: SqlResult<Vec<Field>>,
-    is_lookup: bool,
     _reserved: Reservation,
 }
 
@@ -68,32 +67,28 @@ impl Client<'_> {
             ));
         }
         check_count(self.statements.len(), STATEMENTS_MAX, "prepared statements")?;
-        let texts = split(&query);
-        let command = match texts[..] {
-            [] => None,
-            [one] => Some(Command::parse(one)?),
-            _ => {
-                return Err(SqlError::new(
-                    SqlState::SyntaxError,
-                    "only one statement can be prepared at once",
-                ));
-            }
-        };
+        let prepared = self.backend.prepare(&query).map_err(|e| e.located(&query))?;
+        let script = prepared.script();
 
         let mut parameters =
             type_oids.into_iter().map(declared_type).collect::<SqlResult<Vec<_>>>()?;
-        parameters.resize(parameters.len().max(count_placeholders(&query)), None);
-        let described = command.as_ref().map(|command| self.describe_command(command, &parameters));
-        let fields = match described.transpose() {
+        let numbers = script.placeholders().filter_map(|name| name.parse::<u16>().ok());
+        parameters.resize(parameters.len().max(numbers.max().map_or(0, usize::from)), None);
+
+        let described = match script.statements() {
+            Some([]) => Ok(None),
+            Some([parsed]) => self.describe_statement(parsed, &parameters).map(Some),
+            Some(_) => return Err(several_statements()),
+            None => self.describe_without_values(&query),
+        };
+        let fields = match described {
             Ok(None) => Ok(Vec::new()),
             Ok(Some(Described { parameters: inferred, fields })) => {
                 parameters = inferred;
                 Ok(fields)
             }
             Err(e) if parameters.is_empty() || is_independent_of_values(&e) => {
-                return Err(command
-                    .iter()
-                    .fold(e, |e, command| command.locate(e, &query, texts[0])));
+                return Err(e.located(&query));
             }
             Err(e) => Err(e),
         };
@@ -101,12 +96,29 @@ impl Client<'_> {
         let parts = 1 + parameters.len() + fields.as_ref().map_or(0, Vec::len);
         let bytes = name.len() + query.len() + parts * OVERHEAD_BYTES;
         let reserved = self.reserve(&name, bytes, "another prepared statement")?;
-        let is_lookup =
-            command.as_ref().and_then(Command::sql).is_some_and(Connection::may_be_lookup);
-        let prepared = Prepared { command, parameters, fields, is_lookup, _reserved: reserved };
+        let is_copy = script.statements().unwrap_or_default().iter().any(is_copy);
+        let prepared = Prepared { text: query, is_copy, parameters, fields, _reserved: reserved };
         self.statements.insert(name, Rc::new(prepared));
         self.socket.send(&ParseComplete::new());
         Ok(())
+    }
+
+    /// For a statement that can be parsed only with its values. A definition has no rows.
+    fn describe_without_values(&self, text: &str) -> SqlResult<Option<Described>> {
+        self.backend.transaction.check_accepts(None)?;
+        if command_tag(text).starts_with("CREATE") {
+            return Ok(None);
+        }
+        let why = "the columns of this statement depend on its values: describe its portal";
+        Err(SqlError::new(SqlState::FeatureNotSupported, why))
+    }
+
+    fn describe_with_values(&mut self, text: &str, values: &Parameters) -> SqlResult<Vec<Field>> {
+        let prepared = self.backend.prepare(text)?;
+        match &self.backend.bind(&prepared, values)?.statements[..] {
+            [parsed] => Ok(self.describe_statement(parsed, &[])?.fields),
+            _ => Err(several_statements()),
+        }
     }
 
     pub(super) fn bind(&mut self, bind: Bind) -> SqlResult<()> {
@@ -132,19 +144,16 @@ impl Client<'_> {
         let values = bind.parameters.iter().zip(&statement.parameters).zip(formats);
         for (((value, ty), is_binary), number) in values.zip(1..) {
             let value = value.as_deref();
-            let parameter = decode::parameter(value, *ty, is_binary, statement.is_lookup);
+            let parameter = decode::parameter(value, *ty, is_binary);
             let parameter = parameter.map_err(|e| e.about(&format!("the parameter ${number}")))?;
             parameters = parameters.with_named(&number.to_string(), parameter);
             bytes += OVERHEAD_BYTES + value.map_or(0, <[u8]>::len);
         }
 
-        let mut fields =
-            match (&statement.fields, statement.command.as_ref().and_then(Command::sql)) {
-                (Err(_), Some(text)) => {
-                    self.backend.describe(&parameters.bind(text)?.text, &[])?.fields
-                }
-                (fields, _) => fields.clone()?,
-            };
+        let mut fields = match &statement.fields {
+            Ok(fields) => fields.clone(),
+            Err(_) => self.describe_with_values(&statement.text, &parameters)?,
+        };
         if statement.returns_rows(&fields) {
             let formats = self::formats(&bind.result_column_format_codes, fields.len())?;
             fields.iter_mut().zip(formats).for_each(|(field, format)| field.is_binary = format);
@@ -152,7 +161,7 @@ impl Client<'_> {
 
         let reserved =
             self.reserve(&name, bytes + fields.len() * OVERHEAD_BYTES, "these parameters")?;
-        bytes += statement.command.as_ref().and_then(Command::sql).map_or(0, str::len);
+        bytes += statement.text.len();
         let portal = Portal { statement, parameters, fields, result: None, bytes, reserved };
         self.portals.insert(name, portal);
         self.socket.send(&BindComplete::new());
@@ -190,22 +199,16 @@ impl Client<'_> {
         // A portal that fails is gone.
         let mut portal = self.portals.remove(&name).ok_or_else(|| no_portal(&name))?;
         let statement = portal.statement.clone();
-        let Some(command) = &statement.command else {
-            self.socket.send(&EmptyQueryResponse::new());
-            return Ok(());
-        };
-        self.backend.transaction.check_accepts(command)?;
-
         let mut result = match portal.result.take() {
-            Some(result) => result,
+            Some(result) => self.backend.transaction.check_accepts(None).map(|()| result)?,
             None => {
                 let is_large = portal.bytes > BUFFER_BYTES;
                 let _slot = is_large.then(|| self.await_large_slot()).transpose()?;
-                let parameters = (!statement.parameters.is_empty()).then_some(&portal.parameters);
-                let (fields, is_limited) = (&portal.fields[..], limit.is_some());
-                let execution =
-                    Execution { command, fields, parameters, following: &[], is_limited };
-                let result = self.execute(execution)?;
+                let outcome = self.run_portal(&portal, limit.is_some());
+                let Some(result) = outcome.map_err(|e| e.located(&statement.text))? else {
+                    self.socket.send(&EmptyQueryResponse::new());
+                    return Ok(());
+                };
 
                 portal.parameters = Parameters::new();
                 if limit.is_some_and(|limit| result.rows.left > limit) {
@@ -218,6 +221,29 @@ impl Client<'_> {
         portal.result = Some(result);
         self.portals.insert(name, portal);
         Ok(())
+    }
+
+    /// None for an empty statement.
+    fn run_portal(&mut self, portal: &Portal, is_limited: bool) -> SqlResult<Option<Completed>> {
+        let Portal { statement, parameters, fields, .. } = portal;
+        let prepared = self.backend.prepare(&statement.text)?;
+        let bound = self.backend.bind(&prepared, parameters)?;
+        let script = match &bound.statements[..] {
+            [] => return Ok(None),
+            one @ [_] => one,
+            _ => return Err(several_statements()),
+        };
+
+        // A query relocates its own errors.
+        let is_read = script[0].statement.is_read();
+        let prepared = Some((&*prepared, parameters));
+        let outcome = self.execute(Execution { script, at: 0, prepared, fields, is_limited });
+        outcome.map(Some).map_err(|mut e| {
+            if !is_read {
+                e.error = bound.relocate(&e.error);
+            }
+            e
+        })
     }
 
     pub(super) fn close(&mut self, close: Close) -> SqlResult<()> {
@@ -249,9 +275,8 @@ impl Client<'_> {
 }
 
 impl Prepared {
-    /// The rows of COPY have messages of their own.
     fn returns_rows(&self, fields: &[Field]) -> bool {
-        !fields.is_empty() && !matches!(self.command, Some(Command::Copy(_)))
+        !fields.is_empty() && !self.is_copy
     }
 }
 
@@ -270,6 +295,7 @@ fn is_independent_of_values(e: &SqlError) -> bool {
         || [
             SqlState::InFailedSqlTransaction,
             SqlState::InsufficientPrivilege,
+            SqlState::QueryCanceled,
             SqlState::UndefinedTable,
             SqlState::UndefinedColumn,
         ]
@@ -288,6 +314,10 @@ fn formats(codes: &[i16], count: usize) -> SqlResult<impl Iterator<Item = bool>>
 fn check_count(count: usize, max: usize, what: &str) -> SqlResult<()> {
     let why = || format!("a connection can have at most {max} {what}: close some");
     if count < max { Ok(()) } else { Err(SqlError::new(SqlState::ProgramLimitExceeded, why())) }
+}
+
+fn several_statements() -> SqlError {
+    SqlError::new(SqlState::SyntaxError, "only one statement can be prepared at once")
 }
 
 fn no_portal(name: &str) -> SqlError {

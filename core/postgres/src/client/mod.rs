@@ -7,12 +7,11 @@ mod execute;
 mod extended;
 
 use crate::backend::Backend;
-use crate::command::{Command, split};
 use crate::error::{SqlError, SqlResult};
 use crate::server::{CancelKey, Server};
 use crate::settings::Settings;
 use crate::wire::{Frame, Socket, violation};
-use execute::Execution;
+use execute::{Execution, is_copy};
 use extended::{Portal, Prepared};
 use pgwire::messages::PgWireFrontendMessage as Message;
 use pgwire::messages::response::{EmptyQueryResponse, ReadyForQuery};
@@ -25,6 +24,8 @@ use std::time::Duration;
 use wellhead_base::SqlState;
 use wellhead_broker::extension::Identity;
 use wellhead_expr::postgres::zone::Zone;
+use wellhead_session::Parameters;
+use wellhead_sql::system::Login;
 
 /// A suspended portal holds memory and disk that all connections share.
 const SUSPENDED_IDLE_TIMEOUT: Duration = Duration::from_secs(600);
@@ -66,13 +67,14 @@ pub fn run(
 ) -> SqlResult<()> {
     let (named, database) = (parameters.remove("user"), parameters.remove("database"));
     let settings = Settings::new(parameters, server.allows_incomplete)?;
-    let (mut backend, key) = (Backend::new(server, &identity, settings)?, server.register()?);
-    backend.user = match (identity.principal(), named) {
+    let key = server.register()?;
+    let user = match (identity.principal(), named) {
         (ANONYMOUS, Some(named)) => named,
         (principal, _) => principal.trim_start_matches("User:").to_owned(),
     };
-    backend.database = database.filter(|name| !name.is_empty()).unwrap_or(backend.user.clone());
-    backend.id = key.id;
+    let database = database.filter(|name| !name.is_empty()).unwrap_or(user.clone());
+    let login = Login { user, database, id: key.id, ..Login::default() };
+    let backend = Backend::new(server, &identity, settings, login)?;
 
     let mut client = Client {
         server,
@@ -134,7 +136,9 @@ impl Client<'_> {
         let _slot = frame.is_large().then(|| self.await_large_slot()).transpose()?;
 
         match frame.decode()? {
-            Message::Query(query) => self.run_script(&query.query),
+            Message::Query(query) => {
+                self.run_script(&query.query).map_err(|e| e.located(&query.query))
+            }
             Message::Parse(parse) => self.parse(parse),
             Message::Bind(bind) => self.bind(bind),
             Message::Describe(describe) => self.describe(describe),
@@ -158,32 +162,28 @@ impl Client<'_> {
     fn run_script(&mut self, script: &str) -> SqlResult<()> {
         self.statements.remove("");
         self.portals.remove("");
-        let texts = split(script);
-        let commands = texts.iter().map(|text| Command::parse(text));
-        let commands = commands.collect::<SqlResult<Vec<_>>>()?;
-        if commands.is_empty() {
+        let prepared = self.backend.prepare(script)?;
+        let values = &Parameters::new();
+        let mut bound = self.backend.bind(&prepared, values)?;
+        let count = bound.statements.len();
+        if count == 0 {
             self.socket.send(&EmptyQueryResponse::new());
-        } else if commands.len() > 1 {
-            for (command, text) in commands.iter().zip(&texts) {
-                let checked = command.sql().map_or(Ok(()), |sql| self.backend.check_syntax(sql));
-                checked.map_err(|e| command.locate(e, script, text))?;
-            }
         }
 
-        for (at, command) in commands.iter().enumerate() {
-            let described = self.describe_command(command, &[]);
-            let fields = described.map_err(|e| command.locate(e, script, texts[at]))?.fields;
-            if !fields.is_empty() && !matches!(command, Command::Copy(_)) {
+        let mut dialect = self.backend.settings.dialect();
+        for at in 0..count {
+            // An earlier statement may have set another time zone.
+            if std::mem::replace(&mut dialect, self.backend.settings.dialect()) != dialect {
+                bound = self.backend.bind(&prepared, values)?;
+            }
+            let script = &bound.statements[..];
+            let fields = self.describe_statement(&script[at], &[])?.fields;
+            if !fields.is_empty() && !is_copy(&script[at]) {
                 self.send_fields(&fields);
             }
-            let following = &texts[at + 1..];
-            let execution = Execution {
-                command,
-                fields: &fields,
-                parameters: None,
-                following,
-                is_limited: false,
-            };
+
+            let prepared = (count == 1).then_some((&*prepared, values));
+            let execution = Execution { script, at, prepared, fields: &fields, is_limited: false };
             let mut result = self.execute(execution)?;
             self.send_rows(&mut result, u64::MAX)?;
         }

@@ -7,18 +7,18 @@
 
 use super::statistics::Statistics;
 use crate::warnings::Unreadable;
+use arrow_arith::aggregate::{max, min};
+use arrow_array::cast::AsArray;
+use arrow_array::types::{Int8Type, Int16Type, Int32Type, Int64Type};
+use arrow_array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow_buffer::Buffer;
 use arrow_ipc::reader::StreamDecoder;
 use arrow_ipc::writer::StreamWriter;
+use arrow_schema::{ArrowError, DataType, SchemaRef};
+use arrow_select::concat::concat;
 use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::sync::Arc;
-use wellhead_streams::arrow::arrow_arith::aggregate::{max, min};
-use wellhead_streams::arrow::arrow_array::cast::AsArray;
-use wellhead_streams::arrow::arrow_array::types::{Int8Type, Int16Type, Int32Type, Int64Type};
-use wellhead_streams::arrow::arrow_array::{ArrayRef, RecordBatch, RecordBatchOptions};
-use wellhead_streams::arrow::arrow_buffer::Buffer;
-use wellhead_streams::arrow::arrow_schema::{ArrowError, DataType, SchemaRef};
-use wellhead_streams::arrow::arrow_select::concat::concat;
 use wellhead_sys::ext::FileExt;
 
 /// DataFusion's batch size.
@@ -155,7 +155,7 @@ fn widen(column: &ArrayRef) -> ArrayRef {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use wellhead_streams::arrow::arrow_array::Int64Array;
+    use arrow_array::Int64Array;
 
     #[test]
     fn integers_at_the_bounds_of_each_width_round_trip() {

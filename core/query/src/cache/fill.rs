@@ -7,12 +7,12 @@ use super::plan::CachedScan;
 use super::statistics::Statistics;
 use crate::decode::RecordDecoder;
 use crate::warnings::QueryWarnings;
+use arrow_array::RecordBatch;
 use std::sync::Arc;
 use wellhead_base::Result;
 use wellhead_client::RecordSet;
-use wellhead_streams::Format;
-use wellhead_streams::arrow::arrow_array::RecordBatch;
-use wellhead_streams::plan::Source;
+use wellhead_formats::format::Format;
+use wellhead_streams_plan::Source;
 
 pub(super) struct ChunkFill {
     scan: Arc<CachedScan>,

@@ -14,8 +14,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use wellhead_base::TopicId;
 use wellhead_client::TopicPartition;
 use wellhead_client::admin::RangeDigest;
-use wellhead_streams::plan::SourceKind;
 use wellhead_streams::run::selection::has_key_index;
+use wellhead_streams_plan::SourceKind;
 
 /// Entries of other releases are never read. Within a release, increase the number when the file
 /// format or a decoder's output changes.

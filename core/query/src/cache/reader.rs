@@ -8,14 +8,14 @@ use super::plan::CachedScan;
 use crate::decode::{EarlyFilter, RecordDecoder};
 use crate::scan::{PartitionRange, Reader};
 use crate::warnings::QueryWarnings;
+use arrow_array::RecordBatch;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 use wellhead_base::Result;
 use wellhead_client::RecordSet;
 use wellhead_client::admin::RangeDigest;
-use wellhead_streams::arrow::arrow_array::RecordBatch;
-use wellhead_streams::chunk::kernel;
+use wellhead_expr::chunk::kernel;
 
 /// The most decoded data that a reader buffers for one entry.
 const ENTRY_BYTES_MAX: usize = 64 << 20;

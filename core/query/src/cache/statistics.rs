@@ -2,12 +2,12 @@
 //! the conditions that skip a chunk by them.
 
 use crate::scan::Topic;
+use arrow_arith::aggregate::{max, min};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Int64Type, TimestampMillisecondType};
 use arrow_array::{ArrayRef, RecordBatch};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use wellhead_streams::arrow::arrow_arith::aggregate::{max, min};
 
 /// A condition that every wanted row meets: a time column lies in one of some closed intervals.
 /// Null lies in none.

@@ -12,7 +12,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Error, Result};
-use wellhead_streams::sql::memory::parse_size;
+use wellhead_streams_sql::memory::parse_size;
 use wellhead_sys::ext::{DirBuilderExt, MetadataExt};
 
 const BYTES_DEFAULT: u64 = 2 << 30;

@@ -15,9 +15,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use wellhead_base::{Error, Result, paths};
 use wellhead_files::{PACKED, Writer};
+use wellhead_formats::format::Format;
 use wellhead_sql::SqlType;
-use wellhead_streams::Format;
-use wellhead_streams::sql::OneOffQuery;
+use wellhead_streams_sql::OneOffQuery;
 
 const OPTIONS: &str = "its options are FORMAT, HEADER, DELIMITER, NULL and ESCAPE_FORMULAS";
 

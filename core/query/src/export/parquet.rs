@@ -15,7 +15,7 @@ use wellhead_base::{Code, Error, Result};
 use wellhead_expr::chunk::kernel;
 use wellhead_files::Writer;
 use wellhead_sql::SqlType;
-use wellhead_streams::sql::memory::MemoryLimit;
+use wellhead_streams_sql::memory::MemoryLimit;
 
 pub struct ParquetFile {
     writer: ArrowWriter<Sink>,

@@ -1,19 +1,23 @@
 //! Writes CSV and JSON lines, with the same encoders as topics.
 
 use super::{Export, FileEncoder};
-use crate::formulas;
+use crate::csv_line;
 use crate::output::Output;
 use arrow_array::{ArrayRef, RecordBatch, StringArray};
 use std::sync::Arc;
 use wellhead_base::Result;
+use wellhead_expr::chunk::Chunk;
 use wellhead_expr::expr::{Bound, call, col, lit};
+use wellhead_expr::{Field, Type};
 use wellhead_files::Writer;
-use wellhead_streams::{Chunk, Field, Format, Type};
+use wellhead_formats::format::Format;
 
 pub struct TextFile {
     file: Writer,
     format: Format,
     escape_formulas: bool,
+    /// What CSV has for a null.
+    null: String,
     output: Output,
     /// Each column as it is written.
     columns: Vec<Bound>,
@@ -37,8 +41,14 @@ impl TextFile {
         };
         let fields = output.schema.fields();
         let columns = fields.iter().map(written).collect::<Result<_>>()?;
-        let escape_formulas = export.escape_formulas;
-        let mut text = TextFile { file, format, escape_formulas, output: output.clone(), columns };
+        let mut text = TextFile {
+            file,
+            format,
+            escape_formulas: export.escape_formulas,
+            null: export.null.clone(),
+            output: output.clone(),
+            columns,
+        };
         if is_csv && export.header {
             let title = |f: &Field| Arc::new(StringArray::from(vec![f.name.as_str()])) as ArrayRef;
             let titles: Vec<_> = fields.iter().map(title).collect();
@@ -54,8 +64,13 @@ impl TextFile {
         self.format.encoder(&fields)?.encode(columns, &mut bytes, &mut ends)?;
         for end in ends {
             match self.format {
-                Format::Csv { delimiter } if self.escape_formulas => {
-                    self.file.write(&formulas::escape(&bytes[start..end], delimiter))?;
+                Format::Csv { delimiter } => {
+                    let mut line =
+                        csv_line::quote_fragile(&bytes[start..end], delimiter, &self.null);
+                    if self.escape_formulas {
+                        line = csv_line::escape_formulas(&line, delimiter);
+                    }
+                    self.file.write(&line)?;
                 }
                 _ => self.file.write(&bytes[start..end])?,
             }

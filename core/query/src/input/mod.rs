@@ -16,12 +16,12 @@ use arrow_schema::{DataType, Field as ArrowField, Schema, SchemaRef};
 use std::path::PathBuf;
 use std::sync::Arc;
 use wellhead_base::Result;
+use wellhead_expr::Field;
 use wellhead_expr::chunk::kernel;
 use wellhead_files::{FileSet, HivePartitioning, ReadOptions};
 use wellhead_sql::plan::TableOptions;
 use wellhead_sql::{Relation, RelationKind, SqlType};
-use wellhead_streams::Field;
-use wellhead_streams::plan::{Source, SourceKind};
+use wellhead_streams_plan::{Source, SourceKind};
 
 /// One scan in a program.
 #[derive(Clone, Debug)]

@@ -4,9 +4,10 @@ use crate::output::to_physical;
 use arrow_array::ArrayRef;
 use std::sync::Arc;
 use wellhead_base::Result;
+use wellhead_expr::chunk::Chunk;
 use wellhead_expr::expr::{Bound, DEPTH_MAX, Expr, col, lambda};
+use wellhead_expr::{Field, Schema, Type};
 use wellhead_sql::SqlType;
-use wellhead_streams::{Chunk, Field, Schema, Type};
 
 const STEP_DEPTH: usize = DEPTH_MAX / 2;
 

@@ -16,13 +16,14 @@ use arrow_select::take::take;
 use std::ops::Range;
 use std::sync::Arc;
 use wellhead_base::{Error, Result, SqlState};
-use wellhead_expr::chunk::kernel;
+use wellhead_expr::chunk::{Chunk, kernel};
 use wellhead_expr::expr::{Expr, Scalar, col};
 use wellhead_expr::failures::{self, FailureKind};
+use wellhead_expr::{Field, Schema, Type};
 use wellhead_sql::SqlType;
 use wellhead_sql::plan::{AggregateCall, SortKey};
-use wellhead_streams::agg::{self, Agg, Argument, Modifiers, RANK_TOLERANCE, interpolate};
-use wellhead_streams::{Chunk, Field, Schema, Type};
+use wellhead_streams_engine::agg;
+use wellhead_streams_engine::agg::{Agg, Argument, Modifiers, RANK_TOLERANCE, interpolate};
 
 /// Aggregates each list. DataFusion has applied the call's clauses.
 pub fn of_lists(call: &AggregateCall, input: Type, result: &Type) -> Result<Definition> {

@@ -1,19 +1,20 @@
 //! The rows of a changing statement, as typed columns.
 
 use crate::sink::Output;
+use arrow_array::cast::AsArray;
+use arrow_array::{Array, ArrayRef, UInt32Array};
+use arrow_select::concat::concat;
+use arrow_select::take::take_arrays;
 use wellhead_base::Result;
+use wellhead_expr::chunk::{Chunk, kernel};
+use wellhead_expr::expr::{Bound, Expr, col};
 use wellhead_expr::failures::FailureScope;
+use wellhead_expr::logical::SqlType;
+use wellhead_expr::{Field, Schema, Type};
 use wellhead_sql::Postgres;
 use wellhead_sql::parse::quoted;
 use wellhead_sql::typing::Typed;
 use wellhead_sql::typing::postgres::{from_engine, type_name};
-use wellhead_streams::arrow::arrow_array::cast::AsArray;
-use wellhead_streams::arrow::arrow_array::{Array, ArrayRef, UInt32Array};
-use wellhead_streams::arrow::arrow_select::{concat::concat, take::take_arrays};
-use wellhead_streams::chunk::kernel;
-use wellhead_streams::expr::{Bound, col};
-use wellhead_streams::logical::SqlType;
-use wellhead_streams::{Chunk, Expr, Field, Schema, Type};
 
 /// Rows, whose columns an expression reads by their indexes.
 #[derive(Clone)]

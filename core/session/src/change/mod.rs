@@ -9,27 +9,26 @@ mod rows;
 mod store;
 mod table;
 
-pub(crate) use store::KeyedStores;
-pub(crate) use table::check_load_target;
+pub(crate) use table::{Tables, check_load_target};
 
 use crate::Connection;
 use crate::connection::interrupted;
-use crate::namespace::Namespace;
 use crate::sink::Output;
 use columns::Columns;
 use rows::Evaluator;
 use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 use store::{Current, Written};
 use table::Table;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Code, Error, Result, SqlState};
+use wellhead_client::EventStore;
+use wellhead_expr::expr::Expr;
 use wellhead_expr::notice::Notice;
+use wellhead_sql::Parameters;
 use wellhead_sql::parse::quoted;
 use wellhead_sql::plan::{arguments, conjuncts};
-use wellhead_sql::syntax::{
-    Action, Change, NewRows, OnConflict, Parsed, Query, Statement, Update, Value,
-};
-use wellhead_streams::Expr;
+use wellhead_sql::syntax::{Action, Change, NewRows, OnConflict, Parsed, Query, Statement, Update};
 
 /// The rows that a statement writes, or those that it deletes.
 struct Planned {
@@ -40,38 +39,99 @@ struct Planned {
 }
 
 pub(crate) struct Execution<'a> {
-    pub connection: &'a mut Connection,
-    pub change: &'a Change,
-    pub keep_waiting: &'a mut dyn FnMut() -> bool,
-    pub warnings: Vec<Notice>,
+    connection: &'a mut Connection,
+    change: &'a Change,
+    keep_waiting: &'a mut dyn FnMut() -> bool,
+    warnings: Vec<Notice>,
 }
 
-impl Execution<'_> {
+impl<'a> Execution<'a> {
+    pub fn new(
+        connection: &'a mut Connection,
+        change: &'a Change,
+        keep_waiting: &'a mut dyn FnMut() -> bool,
+    ) -> Execution<'a> {
+        Execution { connection, change, keep_waiting, warnings: Vec::new() }
+    }
+
     pub fn run(mut self) -> Result<Output> {
-        if let Action::Create { if_not_exists, rows } = &self.change.action {
+        let change = self.change;
+        if let Action::Create { if_not_exists, rows } = &*change.action {
             return self.create(*if_not_exists, rows);
         }
 
-        let names = self.connection.names().clone();
-        let (table, clock) = (Table::open(&names, &self.change.table)?, SystemClock::default());
-        loop {
-            let evaluator = Evaluator::new(&table, self.change);
-            let planned = match &self.change.action {
-                Action::Insert { columns, rows, on_conflict } => {
-                    let new = self.new_rows(&evaluator, columns.as_deref(), rows)?;
-                    self.insert(&evaluator, new, on_conflict.as_ref())?
-                }
-                Action::Update(update) => self.update(&evaluator, update)?,
-                Action::Create { .. } => unreachable!("it was handled above"),
-            };
+        let table = self.table()?;
+        self.until_written(&table, &mut |execution, evaluator| match &*change.action {
+            Action::Insert { columns, rows, on_conflict } => {
+                let new = execution.new_rows(evaluator, columns.as_deref(), rows)?;
+                execution.insert(evaluator, new, on_conflict.as_ref())
+            }
+            Action::Update(update) => execution.update(evaluator, update),
+            Action::Create { .. } => unreachable!("it was handled above"),
+        })
+    }
 
+    /// Inserts the rows of all sets of values, for a change that [`Change::inserts_alike`].
+    pub fn insert_all(mut self, sets: &[Parameters]) -> Result<Output> {
+        let Action::Insert { columns, rows: NewRows::Values(rows), on_conflict } =
+            &*self.change.action
+        else {
+            unreachable!("the statement is an INSERT ... VALUES")
+        };
+        let table = self.table()?;
+        let evaluator = Evaluator::new(&table, self.change);
+        let all = evaluator.of_values(columns.as_deref(), rows, sets)?;
+        evaluator.check(&all)?;
+        table.check_conflict_clause(on_conflict.as_ref())?;
+
+        let updates = on_conflict.as_ref().is_some_and(|clause| !clause.assignments.is_empty());
+        let parts = if updates { without_repeated_keys(&table, &all)? } else { vec![all.clone()] };
+        let mut count = 0;
+        for part in parts {
+            let written = self.until_written(&table, &mut |execution, evaluator| {
+                execution.insert(evaluator, part.clone(), on_conflict.as_ref())
+            });
+            let output = written.map_err(|e| match count {
+                0 => e,
+                _ => e.reworded(format!(
+                    "{}. {count} of {} rows were written before, and need not be the first ones",
+                    e.message(),
+                    all.len()
+                )),
+            })?;
+            count += output.row_count.unwrap_or(0);
+        }
+        Ok(Output { row_count: Some(count), ..Output::default() })
+    }
+
+    fn table(&mut self) -> Result<Arc<Table>> {
+        let Connection { tables, session, .. } = self.connection;
+        tables.open(&session.names, &self.change.table)
+    }
+
+    fn store(&mut self, table: &Table) -> Result<EventStore> {
+        let Connection { tables, session, .. } = self.connection;
+        tables.store(&session.names.topics, table.topic())
+    }
+
+    /// Starts over while other writers come first. `plan` returns None if it has noticed that.
+    fn until_written(
+        &mut self,
+        table: &Table,
+        plan: &mut dyn FnMut(&mut Self, &Evaluator<'_>) -> Result<Option<Planned>>,
+    ) -> Result<Output> {
+        let timeout = self.connection.names().topics.timeout;
+        let clock = SystemClock::default();
+        loop {
+            let evaluator = Evaluator::new(table, self.change);
+            let planned = plan(self, &evaluator)?;
             if let Some(planned) = planned {
                 let output = self.output(&evaluator, &planned)?;
-                if self.write(&table, planned)? == Written::All {
+                if self.write(table, planned)? == Written::All {
                     return Ok(output);
                 }
             }
-            if clock.mono_ms() as u128 > names.topics.timeout.as_millis() {
+            if clock.mono_ms() as u128 > timeout.as_millis() {
                 let why = format!(
                     "other writers kept changing these rows of {}: nothing is written",
                     table.name
@@ -82,7 +142,8 @@ impl Execution<'_> {
     }
 
     fn query(&mut self, query: &Query) -> Result<Columns> {
-        let statement = Statement::OneOff { query: query.clone(), describes: false };
+        let statement =
+            Statement::OneOff { query: self.change.with_values(query), describes: false };
         let parsed = Parsed { statement, text: String::new(), position: query.position };
         let mut output = self.connection.collect(&parsed, self.keep_waiting)?;
         self.warnings.append(&mut output.warnings);
@@ -97,7 +158,9 @@ impl Execution<'_> {
         rows: &NewRows,
     ) -> Result<Columns> {
         match rows {
-            NewRows::Values(rows) => evaluator.of_values(names, rows),
+            NewRows::Values(rows) => {
+                evaluator.of_values(names, rows, std::slice::from_ref(&self.change.text.parameters))
+            }
             NewRows::Query(query) => evaluator.of_query(names, &self.query(query)?),
         }
     }
@@ -226,14 +289,14 @@ impl Execution<'_> {
     }
 
     fn read_keys(&mut self, table: &Table, keys: &[Vec<u8>]) -> Result<Current> {
-        store::read(&self.connection.keyed_store(table.topic())?, keys, self.keep_waiting)
+        store::read(&self.store(table)?, keys, self.keep_waiting)
     }
 
     fn output(&self, evaluator: &Evaluator<'_>, planned: &Planned) -> Result<Output> {
         let (count, table) = (planned.rows.len(), &evaluator.table.name);
         let (rows, verb) = (
             if count == 1 { "row" } else { "rows" },
-            match &self.change.action {
+            match &*self.change.action {
                 Action::Update(_) if planned.deletes => "deleted from",
                 Action::Update(_) => "updated in",
                 _ => "into",
@@ -256,7 +319,7 @@ impl Execution<'_> {
         }
         let written = match current {
             Some(current) => {
-                let store = self.connection.keyed_store(table.topic())?;
+                let store = self.store(table)?;
                 store::write(&store, &records, &current, self.keep_waiting)
             }
             None => {
@@ -274,7 +337,7 @@ impl Execution<'_> {
     /// The table has no key, as in PostgreSQL.
     fn create(&mut self, if_not_exists: bool, query: &Query) -> Result<Output> {
         let (names, name) = (self.connection.names().clone(), &self.change.table);
-        if names.cluster_catalog()?.name_of(name).is_some() || names.topics.find(name)?.is_some() {
+        if names.is_stored(name)? || names.topics.find(name)?.is_some() {
             let message = format!("{name} already exists");
             let unchanged = Output { message: message.clone(), ..Output::default() };
             return if if_not_exists {
@@ -289,7 +352,7 @@ impl Execution<'_> {
         let create = crate::parse_script(&format!("CREATE TABLE {} ({columns})", quoted(name)))?;
         names.execute_stored(&create, 0, names.topics.timeout)?;
 
-        let table = Table::open(&names, name)?;
+        let table = self.table()?;
         let evaluator = Evaluator::new(&table, self.change);
         let planned =
             Planned { rows: evaluator.of_query(None, &found)?, deletes: false, current: None };
@@ -298,43 +361,19 @@ impl Execution<'_> {
     }
 }
 
-/// Splits an INSERT ... VALUES with DO UPDATE into statements that have no key twice. The rows of
-/// each key keep their order.
-pub(crate) fn without_repeated_keys(names: &Namespace, mut parsed: Parsed) -> Result<Vec<Parsed>> {
-    let Statement::Change(change) = &parsed.statement else { return Ok(vec![parsed]) };
-    let keys = match &change.action {
-        Action::Insert { columns, rows: NewRows::Values(rows), on_conflict: Some(clause) }
-            if rows.len() > 1 && !clause.assignments.is_empty() =>
-        {
-            let table = Table::open(names, &change.table)?;
-            table.check_conflict_clause(Some(clause))?;
-            let evaluator = Evaluator::new(&table, change);
-            let new = evaluator.of_values(columns.as_deref(), rows)?;
-            evaluator.check(&new)?;
-            table.keys(&new)?
-        }
-        _ => return Ok(vec![parsed]),
-    };
-
-    let (mut statements, mut occurrences) = (Vec::new(), HashMap::new());
-    for (row, key) in std::mem::take(values_of(&mut parsed)).into_iter().zip(keys) {
+/// Divides rows into parts that have no key twice. The rows of each key keep their order.
+fn without_repeated_keys(table: &Table, rows: &Columns) -> Result<Vec<Columns>> {
+    let mut parts: Vec<Vec<u32>> = Vec::new();
+    let mut occurrences = HashMap::new();
+    for (key, row) in table.keys(rows)?.into_iter().zip(0..) {
         let nth: &mut usize = occurrences.entry(key).or_default();
-        if *nth == statements.len() {
-            statements.push(parsed.clone());
+        if *nth == parts.len() {
+            parts.push(Vec::new());
         }
-        values_of(&mut statements[*nth]).push(row);
+        parts[*nth].push(row);
         *nth += 1;
     }
-    Ok(statements)
-}
-
-fn values_of(insert: &mut Parsed) -> &mut Vec<Vec<Value>> {
-    if let Statement::Change(change) = &mut insert.statement
-        && let Action::Insert { rows: NewRows::Values(rows), .. } = &mut change.action
-    {
-        return rows;
-    }
-    unreachable!("the statement is an INSERT ... VALUES")
+    parts.iter().map(|part| rows.take(part)).collect()
 }
 
 /// A join may match a row more than once.

@@ -2,23 +2,22 @@
 
 use super::columns::Columns;
 use super::table::Table;
+use crate::connection::in_row;
 use crate::sink::Output;
+use arrow_array::{Array, ArrayRef, Float64Array, Int64Array, StringArray, new_empty_array};
+use arrow_select::concat::concat;
 use sqlparser::ast::{self, SelectItem};
 use std::sync::Arc;
 use wellhead_base::env::{Clock, SystemClock};
 use wellhead_base::{Error, Result, SqlState};
+use wellhead_expr::chunk::{Chunk, kernel};
+use wellhead_expr::expr::{Expr, PROCTIME, Scalar};
+use wellhead_expr::logical::SqlType;
+use wellhead_expr::{Field, Schema};
 use wellhead_sql::plan::{arguments, rewrite};
 use wellhead_sql::syntax::{Annotations, Change, OnConflict, Value};
 use wellhead_sql::typing::{self, Typed};
-use wellhead_sql::{Postgres, RowScope, column_name, with_large_stack};
-use wellhead_streams::arrow::arrow_array::{
-    Array, ArrayRef, Float64Array, Int64Array, StringArray, new_empty_array,
-};
-use wellhead_streams::arrow::arrow_select::concat::concat;
-use wellhead_streams::chunk::kernel;
-use wellhead_streams::expr::PROCTIME;
-use wellhead_streams::logical::SqlType;
-use wellhead_streams::{Chunk, Expr, Field, Scalar, Schema};
+use wellhead_sql::{Parameters, Postgres, RowScope, column_name, with_large_stack};
 
 /// An expression of this depth binds on any thread's stack.
 const SHALLOW_DEPTH: usize = 4;
@@ -46,10 +45,14 @@ impl<'a> Evaluator<'a> {
 
     fn bind(&self, scope: &RowScope, e: &ast::Expr, text: &Annotations) -> Result<Typed> {
         let bind = || scope.bind(e, text);
-        let mut value = if is_shallow(e, SHALLOW_DEPTH) { bind() } else { with_large_stack(bind) }?;
+        let value = if is_shallow(e, SHALLOW_DEPTH) { bind() } else { with_large_stack(bind) }?;
+        Ok(Typed { expr: self.at_this_time(value.expr), ..value })
+    }
+
+    fn at_this_time(&self, mut e: Expr) -> Expr {
         let now = Expr::Lit(Scalar::Timestamp(self.now_ms));
-        rewrite(&mut value.expr, &mut |part| arguments(part, PROCTIME).map(|_| now.clone()));
-        Ok(value)
+        rewrite(&mut e, &mut |part| arguments(part, PROCTIME).map(|_| now.clone()));
+        e
     }
 
     pub fn bind_condition(&self, scope: &RowScope, e: &ast::Expr) -> Result<Expr> {
@@ -59,11 +62,9 @@ impl<'a> Evaluator<'a> {
     /// Converts a value for a column. None is its default.
     fn for_column(&self, value: Option<Typed>, column: usize) -> Result<Expr> {
         let (rules, ty) = (self.table.rules(column), &self.table.columns[column].1);
-        let default =
-            rules.and_then(|rules| rules.default.as_ref()).zip(self.table.constraints.as_ref());
-        let value = match (value, default) {
+        let value = match (value, self.table.defaults[column].clone()) {
             (Some(value), _) => value,
-            (None, Some((e, declared))) => self.bind(&RowScope::default(), e, &declared.text)?,
+            (None, Some(default)) => Typed { expr: self.at_this_time(default.expr), ..default },
             (None, None) => typing::literal(Scalar::Null),
         };
         let declared = match rules {
@@ -129,7 +130,13 @@ impl<'a> Evaluator<'a> {
         })
     }
 
-    pub fn of_values(&self, names: Option<&[String]>, rows: &[Vec<Value>]) -> Result<Columns> {
+    /// The rows for each set of values.
+    pub fn of_values(
+        &self,
+        names: Option<&[String]>,
+        rows: &[Vec<Value>],
+        sets: &[Parameters],
+    ) -> Result<Columns> {
         if rows.iter().any(|row| row.len() != rows[0].len()) {
             return Err(Error::sql(
                 SqlState::SyntaxError,
@@ -137,23 +144,35 @@ impl<'a> Evaluator<'a> {
             ));
         }
         let targets = self.targets(names, rows[0].len())?;
-        self.complete(rows.len(), &|column| {
+        self.complete(sets.len() * rows.len(), &|column| {
             let at = targets.iter().position(|target| *target == column)?;
-            Some(self.of_cells(column, &mut rows.iter().map(|row| row[at].as_ref())))
+            let cells = rows.iter().map(|row| row[at].as_ref());
+            Some(self.bind_cells(cells, sets).and_then(|cells| self.of_cells(column, &cells)))
         })
     }
 
-    /// Converts each run of constants of one type together, which is much faster.
-    fn of_cells(
+    /// None is the column's default.
+    fn bind_cells<'e>(
         &self,
-        column: usize,
-        cells: &mut dyn Iterator<Item = Option<&ast::Expr>>,
-    ) -> Result<ArrayRef> {
-        let (scope, one) = (RowScope::default(), Columns::blank(1));
-        let cells =
-            cells.map(|cell| cell.map(|e| self.bind(&scope, e, &self.change.text)).transpose());
-        let cells = cells.collect::<Result<Vec<_>>>()?;
+        cells: impl Iterator<Item = Option<&'e ast::Expr>> + Clone,
+        sets: &[Parameters],
+    ) -> Result<Vec<Option<Typed>>> {
+        let scope = RowScope::default();
+        let mut text = self.change.text.clone();
+        let mut bound = Vec::new();
+        for (values, number) in sets.iter().zip(1..) {
+            text.parameters.clone_from(values);
+            for cell in cells.clone() {
+                let value = cell.map(|e| self.bind(&scope, e, &text)).transpose();
+                bound.push(value.map_err(|e| if sets.len() > 1 { in_row(number, &e) } else { e })?);
+            }
+        }
+        Ok(bound)
+    }
 
+    /// Converts each run of constants of one type together, which is much faster.
+    fn of_cells(&self, column: usize, cells: &[Option<Typed>]) -> Result<ArrayRef> {
+        let one = Columns::blank(1);
         let mut parts = vec![new_empty_array(&self.table.columns[column].1.physical().arrow())];
         for run in cells.chunk_by(|a, b| a.as_ref().map(|a| &a.ty) == b.as_ref().map(|b| &b.ty)) {
             let (input, value) = match &run[0] {
@@ -275,11 +294,8 @@ impl<'a> Evaluator<'a> {
             }
         }
 
-        let Some(declared) = &table.constraints else { return Ok(()) };
-        for (text, condition) in &declared.checks {
-            let scope = RowScope::default().with(name, &table.columns);
-            let holds = typing::condition(self.bind(&scope, condition, &declared.text)?)?.expr;
-            if rows.filter(&holds.not())?.len() > 0 {
+        for (text, holds) in &table.checks {
+            if rows.filter(&self.at_this_time(holds.clone()).not())?.len() > 0 {
                 let why = format!("a row of {name} would break {text}");
                 return Err(table.violation(SqlState::CheckViolation, why));
             }

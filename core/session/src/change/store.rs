@@ -2,28 +2,13 @@
 
 use crate::connection::interrupted;
 use std::collections::HashMap;
-use std::time::Duration;
 use wellhead_base::{Code, Error, Result};
-use wellhead_client::event_store::{History, NewEvent, ReadOptions, StoreOptions};
-use wellhead_client::{Admin, EventStore};
-use wellhead_streams::sql::EncodedRecord;
+use wellhead_client::EventStore;
+use wellhead_client::event_store::{History, NewEvent, ReadOptions};
+use wellhead_streams_sql::EncodedRecord;
 
 /// The requests that travel together.
 const IN_FLIGHT_MAX: usize = 256;
-
-/// A connection's stores, by topic.
-#[derive(Default)]
-pub struct KeyedStores(HashMap<String, EventStore>);
-
-impl KeyedStores {
-    pub fn get(&mut self, admin: &Admin, topic: &str, timeout: Duration) -> Result<EventStore> {
-        if !self.0.contains_key(topic) {
-            let options = StoreOptions::of_table().timeout(timeout);
-            self.0.insert(topic.to_owned(), EventStore::from_admin(admin.clone(), topic, options)?);
-        }
-        Ok(self.0[topic].clone())
-    }
-}
 
 /// The last record and the version of each of some keys.
 pub struct Current(HashMap<Vec<u8>, History>);

@@ -3,15 +3,57 @@
 use super::columns::Columns;
 use super::store::Current;
 use crate::namespace::Namespace;
+use crate::topics::Topics;
 use sqlparser::ast;
 use std::collections::HashMap;
+use std::sync::Arc;
 use wellhead_base::{Error, Result, SqlState};
+use wellhead_client::EventStore;
 use wellhead_client::TopicPartition;
 use wellhead_client::admin::OffsetSpec;
+use wellhead_client::event_store::StoreOptions;
+use wellhead_expr::expr::Expr;
+use wellhead_expr::logical::SqlType;
 use wellhead_sql::parse::parse_constraints;
 use wellhead_sql::syntax::{ColumnRules, Constraints, OnConflict, Value};
-use wellhead_streams::logical::SqlType;
-use wellhead_streams::sql::{Catalog, EncodedRecord, Kind, names};
+use wellhead_sql::typing::{self, Typed};
+use wellhead_sql::{RowScope, with_large_stack};
+use wellhead_streams_sql::{Catalog, EncodedRecord, Kind, names};
+
+/// What a connection keeps of the tables that it has changed.
+#[derive(Default)]
+pub struct Tables {
+    /// By name, until the table is redefined.
+    opened: HashMap<String, Arc<Table>>,
+    /// By topic.
+    stores: HashMap<String, EventStore>,
+}
+
+impl Tables {
+    pub fn open(&mut self, names: &Namespace, name: &str) -> Result<Arc<Table>> {
+        let catalog = names.client.catalog_with_target(name, names.topics.timeout)?;
+        let revision = catalog.revision(name);
+        let is_current = |known: &&Arc<Table>| known.catalog.revision(name) == revision;
+        if let Some(known) = self.opened.get(name).filter(is_current) {
+            return Ok(known.clone());
+        }
+
+        let table = Arc::new(Table::new(catalog, name)?);
+        if revision.is_some() {
+            self.opened.insert(name.to_owned(), table.clone());
+        }
+        Ok(table)
+    }
+
+    pub fn store(&mut self, topics: &Topics, topic: &str) -> Result<EventStore> {
+        if !self.stores.contains_key(topic) {
+            let options = StoreOptions::of_table().timeout(topics.timeout);
+            let store = EventStore::from_admin(topics.admin.clone(), topic, options)?;
+            self.stores.insert(topic.to_owned(), store);
+        }
+        Ok(self.stores[topic].clone())
+    }
+}
 
 pub struct Table {
     catalog: Catalog,
@@ -25,11 +67,14 @@ pub struct Table {
     key_len: usize,
     /// None for a topic without a declaration, or with a stored classic one.
     pub constraints: Option<Constraints>,
+    /// By column.
+    pub defaults: Vec<Option<Typed>>,
+    /// The text of each CHECK, and its condition over the columns.
+    pub checks: Vec<(String, Expr)>,
 }
 
 impl Table {
-    pub fn open(names: &Namespace, name: &str) -> Result<Table> {
-        let catalog = names.client.catalog_with_target(name, names.topics.timeout)?;
+    fn new(catalog: Catalog, name: &str) -> Result<Table> {
         let (entry, kind, schema) = catalog.find(name)?;
         let (Some(sink), false) = (&entry.sink, catalog.is_query_result(name)) else {
             let why =
@@ -39,15 +84,33 @@ impl Table {
 
         let mut columns = catalog.columns(name)?;
         columns.retain(|(name, _)| schema.index(name).is_some());
-        let index = |field: &wellhead_streams::Field| {
-            columns.iter().position(|(name, _)| *name == field.name)
-        };
+        let index =
+            |field: &wellhead_expr::Field| columns.iter().position(|(name, _)| *name == field.name);
         let fields = schema.fields().iter().map(index).collect::<Option<_>>();
         let fields = fields.expect("a declaration lists all of its fields");
         let key_len = if kind == Kind::Stream { 0 } else { schema.key_len() };
         let constraints = catalog.declaration(name).map(parse_constraints).transpose()?;
         let (name, topic) = (entry.name.clone(), sink.topic.clone());
-        Ok(Table { catalog, name, topic, columns, fields, key_len, constraints })
+        let (defaults, checks) = (vec![None; columns.len()], Vec::new());
+        let table =
+            Table { catalog, name, topic, columns, fields, key_len, constraints, defaults, checks };
+        with_large_stack(|| table.with_bound_rules())
+    }
+
+    fn with_bound_rules(mut self) -> Result<Table> {
+        let Some(declared) = &self.constraints else { return Ok(self) };
+        for column in 0..self.columns.len() {
+            let default = self.rules(column).and_then(|rules| rules.default.as_ref());
+            let default = default.map(|e| RowScope::default().bind(e, &declared.text));
+            self.defaults[column] = default.transpose()?;
+        }
+
+        let row = RowScope::default().with(&self.name, &self.columns);
+        for (text, condition) in &declared.checks {
+            let holds = typing::condition(row.bind(condition, &declared.text)?)?;
+            self.checks.push((text.clone(), holds.expr));
+        }
+        Ok(self)
     }
 
     pub fn topic(&self) -> &str {
@@ -189,10 +252,10 @@ impl Table {
 
 /// Fails for a query's result, and for a table with a key, a default or a constraint.
 pub fn check_load_target(names: &Namespace, name: &str) -> Result<()> {
-    if names.cluster_catalog()?.name_of(name).is_none() {
+    if !names.is_stored(name)? {
         return Ok(());
     }
-    let table = Table::open(names, name)?;
+    let table = Tables::default().open(names, name)?;
     if table.is_guarded() || table.constraints.as_ref().is_some_and(Constraints::has_rules) {
         return Err(Error::invalid_arg(format!(
             "a load would bypass the key, defaults and constraints of {0}: load the rows under \

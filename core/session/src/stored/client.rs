@@ -1,12 +1,12 @@
 //! The client of the cluster's SQL catalog.
 
-use super::definitions::sql_catalog;
+use super::definitions::DecodedDefinitions;
 use super::protocol::{
     self, ClientRequest, Definitions, Effect, Execute, Executed, FoundRows, Lookup, ObjectId,
     Projection, QueryState, ReadWarnings, Rebuild, Status,
 };
 use super::script::{self, parse_script, read_files};
-use super::{StatementResult, pull, response};
+use super::{StatementResult, response};
 use crate::connection::{interrupted, note_change};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
@@ -17,8 +17,9 @@ use wellhead_base::{Code, Error, Result, SqlState};
 use wellhead_client::Admin;
 use wellhead_client::event_store::Version;
 use wellhead_expr::notice::Notice;
+use wellhead_formats::registry;
 use wellhead_sql::syntax::{Parsed, Statement};
-use wellhead_streams::{registry, sql};
+use wellhead_streams_sql as sql;
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 const RETRY_BACKOFF_MAX: Duration = Duration::from_millis(250);
@@ -43,6 +44,7 @@ pub struct Client {
     /// The index of the last submitted statement, and the dependents that its script has changed.
     updated: Mutex<(usize, Vec<String>)>,
     local_node: OnceLock<LocalNode>,
+    decoded: Mutex<DecodedDefinitions>,
 }
 
 #[derive(Clone, Copy)]
@@ -73,10 +75,11 @@ impl Client {
             registry_properties,
             updated: Mutex::default(),
             local_node: OnceLock::new(),
+            decoded: Mutex::default(),
         }
     }
 
-    /// For a client inside a node. A connection's lookups by key then try that node directly.
+    /// For a client inside a node. Its requests for definitions and keys then try that node first.
     #[doc(hidden)]
     pub fn set_local_node(&self, node: LocalNode) {
         let _ = self.local_node.set(node);
@@ -153,13 +156,25 @@ impl Client {
     /// The stored streams and tables that the caller may describe, for local queries. `registry`
     /// defaults to `schema.registry.url`, and then to the cluster's registry.
     pub fn catalog(&self, registry: Option<&str>, timeout: Duration) -> Result<sql::Catalog> {
-        let found: Definitions = self.call(ClientRequest::Definitions, Deadline::after(timeout))?;
+        self.catalog_of(None, registry, timeout)
+    }
+
+    /// The same with only these names and what their views read, so that its cost does not depend
+    /// on the size of the catalog.
+    pub(crate) fn catalog_of(
+        &self,
+        names: Option<BTreeSet<String>>,
+        registry: Option<&str>,
+        timeout: Duration,
+    ) -> Result<sql::Catalog> {
+        let found: Definitions = self.call_nearest(ClientRequest::Definitions(names), timeout)?;
         let configured = self.registry_properties.iter().rfind(|(name, _)| name == REGISTRY_URL);
         let default = configured.map(|(_, url)| url.as_str()).or(found.registry.as_deref());
         if let (None, Some(url)) = (registry, default) {
             registry::configure(url, &self.registry_properties)?;
         }
-        Ok(sql_catalog(found.relations.iter().map(String::as_str), registry.or(default)))
+        let definitions = found.relations.iter().map(String::as_str);
+        Ok(self.decoded.lock().catalog(definitions, registry.or(default)))
     }
 
     /// The rows of SHOW QUERIES, with each query's topics, group and destination.
@@ -262,22 +277,23 @@ impl Client {
 
     /// A pull query whose failure leaves the statement to a scan, which also reports its errors.
     /// None as well if the rows may be out of date.
-    pub(crate) fn try_lookup(
+    pub(crate) fn try_lookup(&self, lookup: Lookup, timeout: Duration) -> Option<FoundRows> {
+        let found: FoundRows = self.call_nearest(ClientRequest::Lookup(lookup), timeout).ok()?;
+        (!found.warnings.iter().any(Notice::is_stale)).then_some(found)
+    }
+
+    /// For a request that changes nothing.
+    fn call_nearest<T: DeserializeOwned>(
         &self,
-        lookup: &Lookup,
-        fresh: bool,
+        request: ClientRequest,
         timeout: Duration,
-    ) -> Option<StatementResult> {
-        let request = ClientRequest::Lookup(Lookup { fresh, ..lookup.clone() });
-        let local = self.local_node.get().and_then(|node| {
-            let body = response::decode(node(&response::encode_request(&request))?).ok()?;
-            protocol::decode(&body).ok()
-        });
-        let found: FoundRows =
-            local.or_else(|| self.call(request, Deadline::after(timeout)).ok())?;
-        let is_current = !found.warnings.iter().any(Notice::is_stale);
-        let is_right = is_current && pull::needs_no_conversion(lookup, &found);
-        StatementResult::from_lookup(found).ok().filter(|_| is_right)
+    ) -> Result<T> {
+        let local =
+            self.local_node.get().and_then(|node| node(&response::encode_request(&request)));
+        match local.map(response::decode) {
+            Some(Ok(body)) => protocol::decode(&body),
+            _ => self.call(request, Deadline::after(timeout)),
+        }
     }
 
     /// A query's status may still be that from before it caught up.

@@ -6,10 +6,11 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use std::time::Duration;
 use wellhead_base::props::purpose::Purpose;
 use wellhead_base::{Error, Result, SqlState};
-use wellhead_streams::Format;
-use wellhead_streams::plan::{Sink, Source, SourceKind};
-use wellhead_streams::sql::{Catalog, EncodedRecord};
-use wellhead_streams::topic_schema::{self, Column, TopicSchema};
+use wellhead_formats::format::Format;
+use wellhead_formats::topic_schema;
+use wellhead_formats::topic_schema::{Column, TopicSchema};
+use wellhead_streams_plan::{Sink, Source, SourceKind};
+use wellhead_streams_sql::{Catalog, EncodedRecord};
 
 /// A request has at most 1 MiB.
 const BATCH_BYTES_MAX: usize = 900 << 10;
@@ -55,16 +56,18 @@ impl Client {
         Ok(written)
     }
 
-    /// The cluster's catalog, and the topic of this name if it has a stored schema. Rows are never
-    /// written by an inferred one.
+    /// The cluster's definition of this name, or else its topic if that has a stored schema. Rows
+    /// are never written by an inferred one.
     pub(crate) fn catalog_with_target(&self, name: &str, timeout: Duration) -> Result<Catalog> {
-        let mut catalog = self.catalog(None, timeout)?;
-        if catalog.name_of(name).is_none()
-            && let Ok(Some(schema)) = topic_schema::fetch(&self.admin, name, timeout)
-        {
-            add_stream(&mut catalog, name, schema)?;
+        let mut catalog = self.catalog_of(Some([name.to_owned()].into()), None, timeout)?;
+        if catalog.name_of(name).is_some() {
+            return Ok(catalog);
         }
-        Ok(catalog)
+        match topic_schema::fetch(&self.admin, name, timeout) {
+            Ok(Some(schema)) => add_stream(&mut catalog, name, schema).map(|()| catalog),
+            // The error for the missing name suggests one of the others.
+            _ => self.catalog(None, timeout),
+        }
     }
 }
 

@@ -4,7 +4,6 @@ mod client;
 pub mod definitions;
 mod insert;
 pub mod protocol;
-pub(crate) mod pull;
 pub mod response;
 mod result;
 pub mod script;

@@ -4,13 +4,10 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::{Code, Error, Result};
+use wellhead_expr::Field;
 use wellhead_expr::notice::Notice;
-use wellhead_streams::Field;
-use wellhead_streams::logical::SqlType;
 
-/// The prefix of the stored queries' groups, transactional ids and internal topics. The group
-/// coordinator knows it too, and never expires these groups' offsets.
-pub const PREFIX: &str = "wellhead-query-";
+pub use wellhead_base::ids::QUERY_PREFIX as PREFIX;
 
 /// A random number, so that an object never inherits the state of an earlier one of its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -19,7 +16,7 @@ pub struct ObjectId(pub u64);
 impl ObjectId {
     /// The query's `application.id`, `group.instance.id` and `transactional.id`.
     pub fn application(self) -> String {
-        format!("{PREFIX}{self}")
+        wellhead_base::ids::query_application(self.0)
     }
     pub fn parse(text: &str) -> Option<ObjectId> {
         u64::from_str_radix(text, 16).ok().map(ObjectId)
@@ -91,8 +88,8 @@ pub enum ClientRequest {
         topic: String,
         records: Vec<InsertedRecord>,
     },
-    /// Returns [`Definitions`].
-    Definitions,
+    /// Returns the [`Definitions`] of these names (null: of all), and of what their views read.
+    Definitions(Option<BTreeSet<String>>),
     /// Returns an object for each query and sink that the caller may manage.
     DescribeQueries,
     /// Returns [`FoundRows`].
@@ -212,31 +209,20 @@ pub struct Definitions {
     pub registry: Option<String>,
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 pub struct Lookup {
     pub table: String,
-    /// Empty for all.
-    pub columns: Vec<String>,
-    pub conditions: Vec<Condition>,
+    /// That of the definition for which the lookup was planned. The node refuses any other.
+    pub revision: u64,
+    /// The leading columns of the key in their ordered encoding, as base64.
+    pub key: String,
     pub limit: Option<usize>,
     /// Whether the result must reflect everything that was committed before the request.
     pub fresh: bool,
 }
 
-/// `column = value`.
-#[derive(Clone, Serialize, Deserialize)]
-pub struct Condition {
-    pub column: String,
-    pub value: serde_json::Value,
-}
-
 #[derive(Serialize, Deserialize)]
 pub struct FoundRows {
-    pub fields: Vec<Field>,
-    /// The SQL type of each field.
-    pub types: Vec<SqlType>,
-    /// The indexes of the requested columns.
-    pub projection: Vec<usize>,
     /// Whole rows in the changelogs' encoding, as base64. JSON would lose NaN and long decimals.
     pub rows: Vec<String>,
     pub warnings: Vec<Notice>,

@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn a_cause_does_not_depend_on_the_text() {
-        let request = encode_request(&ClientRequest::Definitions);
+        let request = encode_request(&ClientRequest::Definitions(None));
         let cause = Cause::TableLoading { offsets_left: 7 };
         let loading = round_trip(&request, &try_again("wait").with_cause(cause));
         assert_eq!((loading.typed_cause(), loading), (Some(cause), try_again("wait")));

@@ -3,9 +3,9 @@
 use super::protocol::{Execute, Files, random_id};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use wellhead_base::{Code, Error, Result};
+use wellhead_expr::expr::Scalar;
 use wellhead_sql::parse::Grammar;
 use wellhead_sql::syntax::{Parsed, Statement};
-use wellhead_streams::Scalar;
 
 /// For `Execute::following`. A request has at most 1 MiB.
 const CONTEXT_BYTES_MAX: usize = 128 << 10;

@@ -3,7 +3,7 @@
 
 use super::{arg_extreme, arity, family, is_percentile, resolve_name};
 use crate::plan::{AggregateCall, SortKey};
-use crate::syntax::{arguments_of, integer, sort_key, unnested};
+use crate::syntax::{arguments_of, sort_key};
 use sqlparser::ast::{
     self, FunctionArg, FunctionArgExpr, FunctionArgumentClause as Clause, NullTreatment,
 };
@@ -198,7 +198,10 @@ fn as_written(
             Clause::OrderBy(written) if keys.is_empty() => keys = written,
             Clause::IgnoreOrRespectNulls(treatment) => nulls = Some(*treatment),
             Clause::Limit(n) => {
-                let n = integer(unnested(n)).and_then(|n| u32::try_from(n).ok());
+                let n = match convert(n)? {
+                    Expr::Lit(Scalar::Int(n)) => u32::try_from(n).ok(),
+                    _ => None,
+                };
                 limit = Some(n.ok_or_else(|| unsupported("LIMIT without a whole number", name))?);
             }
             _ => return Err(unsupported("this clause", name)),

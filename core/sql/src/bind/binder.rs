@@ -8,6 +8,8 @@ use crate::syntax::{self, Annotations, error, to_position};
 use crate::typing::{DayCounts, Typed};
 use crate::{Catalog, Position, Relation, RelationKind, SqlType};
 use sqlparser::ast;
+use sqlparser::tokenizer::TokenWithSpan;
+use std::cell::OnceCell;
 use std::rc::Rc;
 use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::DEPTH_MAX;
@@ -32,7 +34,7 @@ pub fn bind(query: &syntax::Query, catalog: &dyn Catalog, mode: Mode) -> Result<
 
 pub(super) fn bind_with(query: &syntax::Query, mut binder: Binder<'_>) -> Result<BoundQuery> {
     let (tree, position) = (query.rows()?, query.position);
-    match binder.statement(&tree) {
+    match binder.statement(&tree).and_then(|query| binder.with_printed_result(query)) {
         Ok(query) => {
             let (columns, warnings) = (binder.columns, binder.warnings);
             let reads_clock = binder.usage.reads_clock;
@@ -42,7 +44,7 @@ pub(super) fn bind_with(query: &syntax::Query, mut binder: Binder<'_>) -> Result
     }
 }
 
-pub(super) fn typed_constant(e: &ast::Expr, text: &Annotations) -> Result<Typed> {
+pub(super) fn typed_constant(e: &ast::Expr, outer: &Binder<'_>) -> Result<Typed> {
     struct NoRelations;
     impl Catalog for NoRelations {
         fn relation(&self, name: &str, _: &TableOptions) -> Result<Relation> {
@@ -52,7 +54,8 @@ pub(super) fn typed_constant(e: &ast::Expr, text: &Annotations) -> Result<Typed>
             ))
         }
     }
-    let mut binder = Binder::new(text, &NoRelations, Mode::Continuous);
+    let mut binder = Binder::new(outer.text, &NoRelations, Mode::Continuous);
+    binder.parameters = outer.parameters;
     binder.blocks.push(Block::default());
     binder.expr(e)
 }
@@ -84,8 +87,14 @@ pub(super) struct Binder<'a> {
     pub warnings: Vec<String>,
     /// Whether `random()` and the like may be called, because no row is evaluated twice.
     pub allows_volatile: bool,
-    /// With them, a placeholder is a null of its type, so the plan only describes the statement.
+    /// With them, placeholders get the types of their places, and the plan is not meant to run.
     pub parameters: Option<&'a ParameterTypes>,
+    /// The columns of PostgreSQL's catalog that have one value in all rows.
+    pub constants: Vec<(ColumnId, &'static str)>,
+    /// The subqueries in branches of CASE that those values rule out.
+    pub unreached: Vec<Position>,
+    /// Those of the text, once a position has needed them.
+    tokens: OnceCell<Vec<TokenWithSpan>>,
 }
 
 /// What counts against the limits of a statement.
@@ -118,6 +127,9 @@ impl<'a> Binder<'a> {
             warnings,
             allows_volatile: catalog.evaluates_rows_once(),
             parameters: None,
+            constants: Vec::new(),
+            unreached: Vec::new(),
+            tokens: OnceCell::new(),
         }
     }
 
@@ -199,6 +211,7 @@ impl<'a> Binder<'a> {
     }
 
     pub fn count_nodes(&mut self, nodes: usize) -> Result<()> {
+        wellhead_expr::limits::check_cancelled()?;
         self.usage.nodes += nodes;
         if self.usage.nodes + self.columns.next_id().0 <= NODES_MAX {
             return Ok(());
@@ -222,13 +235,21 @@ impl<'a> Binder<'a> {
 
     pub fn typed(&self, id: ColumnId) -> Typed {
         let column = &self.columns[id];
-        Typed::new(id.expr(), column.ty.clone()).with_instant(column.is_instant)
+        let value = Typed::new(id.expr(), column.ty.clone()).with_instant(column.is_instant);
+        value.with_system_type(column.system_type)
     }
 
     /// A new column with the name and type of another.
     pub fn copy_column(&mut self, id: ColumnId) -> ColumnId {
         let column = self.columns[id].clone();
-        self.add_column(&column.name, column.ty, column.is_instant)
+        self.add_column_like(&column.name, &self.typed(id))
+    }
+
+    /// A new column with all that is known of a value's type.
+    pub fn add_column_like(&mut self, name: &str, value: &Typed) -> ColumnId {
+        let id = self.add_column(name, value.ty.clone(), value.is_instant);
+        self.columns[id].system_type = value.system_type;
+        id
     }
 
     pub fn add_column(&mut self, name: &str, ty: SqlType, is_instant: bool) -> ColumnId {
@@ -242,7 +263,7 @@ impl<'a> Binder<'a> {
     }
 
     pub fn position(&self, e: &ast::Expr) -> Position {
-        self.source().start(e).map_or_default(to_position)
+        self.source().start_among(e, &self.tokens).map_or_default(to_position)
     }
 
     /// Reports a refused clause at the first use of its keyword from `start` on.

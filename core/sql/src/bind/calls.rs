@@ -157,7 +157,7 @@ impl Binder<'_> {
         Ok(lambda(&names, self.with_parameters(parameters, body)?))
     }
 
-    fn with_parameters(&mut self, parameters: Vec<Binding>, e: &ast::Expr) -> Result<Typed> {
+    pub fn with_parameters(&mut self, parameters: Vec<Binding>, e: &ast::Expr) -> Result<Typed> {
         let outer = self.block().parameters.len();
         self.block().parameters.extend(parameters);
         let value = self.expr(e);

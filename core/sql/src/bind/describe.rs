@@ -6,11 +6,14 @@
 use super::binder::bind_with;
 use super::parameters::ParameterTypes;
 use super::{Binder, Mode, RowScope, column_name};
-use crate::plan::{Body, ColumnId, FromItem, Query, Source, TableOptions};
+use crate::plan::{Body, BoundQuery, ColumnId, FromItem, Query, Source, TableOptions};
 use crate::syntax::{self, Action, Change, NewRows, Value, unnested};
+use crate::system::types::SystemType;
 use crate::typing::postgres::{Modifier, Target};
-use crate::{Catalog, SqlType};
+use crate::{Catalog, Parameters, SqlType};
 use sqlparser::ast::{self, Expr as E, SelectItem};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use wellhead_base::Result;
 use wellhead_expr::sql::names;
 
@@ -26,18 +29,54 @@ type Declared<'a> = &'a dyn Fn(&str, &str) -> Option<Target>;
 impl Describer {
     /// Takes the type of each placeholder that the client has declared.
     pub fn new(parameters: Vec<Option<Target>>) -> Describer {
-        Describer(ParameterTypes { known: parameters.into(), ..ParameterTypes::default() })
+        let known = (1..).map(|number: usize| number.to_string()).zip(parameters);
+        Describer(ParameterTypes { known: RefCell::new(known.collect()), ..Default::default() })
     }
 
-    /// Takes the type that each placeholder has unless its place has another.
-    pub fn preferring(preferred: Vec<SqlType>) -> Describer {
-        let known = vec![None; preferred.len()].into();
-        Describer(ParameterTypes { known, preferred, ..ParameterTypes::default() })
+    /// Finds the places of the values that take their types from them. None if there are none.
+    pub fn adapting(values: &Parameters) -> Option<Describer> {
+        let preferred: BTreeMap<_, _> =
+            values.adaptable().map(|(name, ty)| (name.clone(), ty)).collect();
+        let known = RefCell::new(preferred.keys().map(|name| (name.clone(), None)).collect());
+        (!preferred.is_empty())
+            .then(|| Describer(ParameterTypes { known, preferred, ..Default::default() }))
     }
 
-    /// None for a placeholder that nothing has used.
+    /// The values with the types of the places that were found.
+    pub fn into_adapted(self, values: &Parameters) -> Result<Parameters> {
+        let mut adapted = values.clone();
+        for (name, place) in self.0.known.into_inner() {
+            if let (Some(value), Some(place)) = (values.get(&name), place) {
+                let value = value.adapted(&place.ty);
+                let value = value.map_err(|e| e.reworded(format!("the parameter ${name}: {e}")))?;
+                adapted = adapted.with_named(&name, value);
+            }
+        }
+        Ok(adapted)
+    }
+
+    /// In the order of [`Describer::new`]. None for a placeholder that nothing has used.
     pub fn into_parameters(self) -> Vec<Option<Target>> {
-        self.0.known.into_inner()
+        let mut known = self.0.known.into_inner();
+        (1..=known.len()).map(|number| known.remove(&number.to_string()).flatten()).collect()
+    }
+
+    /// Binds a query for any values. Each of these placeholders is a column such as `$1`.
+    pub fn generic_plan<'a>(
+        query: &syntax::Query,
+        catalog: &dyn Catalog,
+        placeholders: impl Iterator<Item = &'a str>,
+    ) -> Result<BoundQuery> {
+        let known = RefCell::new(placeholders.map(|name| (name.to_owned(), None)).collect());
+        Describer(ParameterTypes { known, are_columns: true, ..Default::default() })
+            .bind(query, catalog)
+    }
+
+    fn bind(&self, query: &syntax::Query, catalog: &dyn Catalog) -> Result<BoundQuery> {
+        let mut binder = Binder::new(&query.annotations, catalog, Mode::OneOff);
+        binder.allows_volatile = true;
+        binder.parameters = Some(&self.0);
+        bind_with(query, binder)
     }
 
     pub fn query(
@@ -46,9 +85,7 @@ impl Describer {
         catalog: &dyn Catalog,
         declared: Declared<'_>,
     ) -> Result<Vec<NamedTarget>> {
-        let mut binder = Binder::new(&query.annotations, catalog, Mode::OneOff);
-        binder.allows_volatile = true;
-        let bound = bind_with(query, Binder { parameters: Some(&self.0), ..binder })?;
+        let bound = self.bind(query, catalog)?;
         let stored = |(table, index): (&str, usize)| {
             let relation = catalog.relation(table, &TableOptions::new()).ok()?;
             declared(table, &relation.columns.get(index)?.0)
@@ -57,6 +94,10 @@ impl Describer {
         let written = leading_items(query);
         let describe = |(at, id): (usize, &ColumnId)| {
             let column = &bound.columns[*id];
+            if let Some(SystemType::Plain(ty)) = column.system_type {
+                let named = Target { ty: column.ty.clone(), modifier: Modifier::Named(ty.base) };
+                return (column.name.clone(), named);
+            }
             let stored = || origin(&bound.query, *id).and_then(stored);
             let narrow = written.get(at).and_then(|e| self.written_type(e)).or_else(stored);
             (column.name.clone(), narrowed(&column.ty, narrow))
@@ -71,11 +112,11 @@ impl Describer {
         };
         let assign = |all: &[(String, Value)]| {
             for (name, value) in all {
-                value.iter().zip(column(name)).for_each(|(e, ty)| _ = self.0.expect(e, ty));
+                value.iter().zip(column(name)).for_each(|(e, ty)| self.0.expect(e, ty));
             }
         };
 
-        match &change.action {
+        match &*change.action {
             Action::Update(update) => assign(&update.assignments),
             Action::Insert { columns, rows, on_conflict } => {
                 let targets: Vec<Option<&Target>> = match columns {
@@ -91,7 +132,7 @@ impl Describer {
                     }
                 };
                 for (value, target) in rows.iter().flat_map(|row| row.iter().zip(&targets)) {
-                    value.iter().zip(target).for_each(|(e, ty)| _ = self.0.expect(e, ty));
+                    value.iter().zip(target).for_each(|(e, ty)| self.0.expect(e, ty));
                 }
                 on_conflict.iter().for_each(|clause| assign(&clause.assignments));
             }
@@ -105,7 +146,7 @@ impl Describer {
         let scope = RowScope::default().with(&change.alias, &columns);
         let bind = |scope: &RowScope, e: &E| scope.bind_with(e, &change.text, Some(&self.0));
 
-        if let Action::Insert { rows, on_conflict, .. } = &change.action {
+        if let Action::Insert { rows, on_conflict, .. } = &*change.action {
             if let NewRows::Values(rows) = rows {
                 for value in rows.iter().flatten().flatten() {
                     bind(&RowScope::default(), value)?;
@@ -121,7 +162,7 @@ impl Describer {
         }
 
         let mut returned = Vec::new();
-        for item in &change.returning {
+        for item in change.returning.iter() {
             let (name, e) = match item {
                 SelectItem::UnnamedExpr(e) => (column_name(e), e),
                 SelectItem::ExprWithAlias { expr, alias } => (alias.value.clone(), expr),

@@ -1,6 +1,6 @@
 //! Binds scalar expressions: literals, casts, operators and row values.
 
-use super::{Binder, has_time_zone};
+use super::{Binder, Mode, has_time_zone};
 use crate::SqlType;
 use crate::syntax::{name_parts, unnested};
 use crate::typing::{self, Typed};
@@ -9,6 +9,9 @@ use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Type;
 use wellhead_expr::decimal::{DIGITS_MAX, Decimal};
 use wellhead_expr::expr::{Expr, Scalar};
+
+/// A scan reads only the keys of a list with up to this many rows.
+const COMPARED_ROWS_MAX: usize = 100;
 
 impl Binder<'_> {
     pub fn expr(&mut self, e: &E) -> Result<Typed> {
@@ -56,8 +59,11 @@ impl Binder<'_> {
     }
 
     fn node(&mut self, e: &E) -> Result<Typed> {
-        if let Some(null) = self.parameter_node(e)? {
-            return Ok(null);
+        if let Some(value) = self.system_node(e)? {
+            return Ok(value);
+        }
+        if let Some(value) = self.parameter_node(e)? {
+            return Ok(value);
         }
         if let Some(pg) = self.postgres()
             && let Some(value) = self.postgres_node(pg, e)?
@@ -119,9 +125,7 @@ impl Binder<'_> {
                 self.call("named_struct", args)
             }
             E::InList { expr, list, negated } if matches!(unnested(expr), E::Tuple(_)) => {
-                let rows = list.iter().map(|row| self.compare_rows(expr, "=", row));
-                let rows = rows.collect::<Result<_>>()?;
-                let any = self.connect("or", rows)?;
+                let any = self.row_in_list(expr, list)?;
                 self.negate_if(*negated, any)
             }
 
@@ -181,6 +185,41 @@ impl Binder<'_> {
         };
         let value = self.call_with(name, &[left, right])?;
         self.negate_if(negated, value)
+    }
+
+    /// `(a, b) IN (...)`. A long list of constants is searched, and not compared row by row.
+    fn row_in_list(&mut self, left: &E, list: &[E]) -> Result<Typed> {
+        let is_long = self.mode == Mode::OneOff && list.len() > COMPARED_ROWS_MAX;
+        let Some(pg) = self.postgres().filter(|_| is_long) else {
+            let rows = list.iter().map(|row| self.compare_rows(left, "=", row));
+            let rows = rows.collect::<Result<_>>()?;
+            return self.connect("or", rows);
+        };
+
+        let values = self.exprs(&row(left))?;
+        let mut fields: Vec<_> = values.into_iter().map(|value| vec![value]).collect();
+        for written in list.iter().map(row) {
+            if written.len() != fields.len() {
+                return Err(super::from::wrong_width(fields.len(), written.len()));
+            }
+            for (field, e) in fields.iter_mut().zip(written) {
+                field.push(self.expr(e)?);
+            }
+        }
+        if let Some(found) = pg.rows_in(&fields)? {
+            return Ok(found);
+        }
+
+        let mut rows = Vec::new();
+        for at in 1..=list.len() {
+            let mut equal = Vec::new();
+            for field in &fields {
+                let operands = vec![self.copy(&field[0])?, field[at].clone()];
+                equal.push(self.call("=", operands)?);
+            }
+            rows.push(self.connect("and", equal)?);
+        }
+        self.connect("or", rows)
     }
 
     /// Compares two row values field by field.
@@ -286,10 +325,6 @@ fn literal(e: &E) -> Option<Result<Typed>> {
             V::SingleQuotedString(text) | V::EscapedStringLiteral(text) => {
                 Ok(typing::literal(text.as_str().into()))
             }
-            V::Placeholder(name) => Err(Error::sql(
-                SqlState::UndefinedParameter,
-                format!("the parameter {name} has no value"),
-            )),
             _ => return None,
         },
         E::UnaryOp { op: ast::UnaryOperator::Minus, expr } => match &**expr {

@@ -160,6 +160,10 @@ impl Binder<'_> {
             self.check(clauses::topic_options(!options.is_empty()), *position)?;
             return Ok(self.input(qualifier, rows, true, *position));
         }
+        if let Some(rows) = self.system_relation(name, *position)? {
+            let qualifier = name.rsplit('.').next().unwrap_or_default();
+            return Ok(self.input(qualifier, rows, false, *position));
+        }
         if self.mode == Mode::Continuous && self.text.files.contains(position) {
             return Err(Error::invalid_arg(syntax::not_a_file(name, "a stream or table")));
         }
@@ -268,7 +272,7 @@ impl Binder<'_> {
         bindings.retain(|b| b.visibility != Visibility::Unlisted || is_read(b));
         for (nth, b) in bindings.iter().enumerate() {
             let name = format!("{}_{nth}", b.name);
-            let id = self.add_column(&name, b.value.ty.clone(), b.value.is_instant);
+            let id = self.add_column_like(&name, &b.value);
             let expr = b.value.expr.clone();
             select.items.push(Item { id, expr, naming: Naming::Alias, position });
         }

@@ -158,7 +158,7 @@ impl Binder<'_> {
     /// Returns the key's index, or None for a bound of the window.
     fn add_key(
         &mut self,
-        Typed { expr, ty, is_instant }: Typed,
+        Typed { expr, ty, is_instant, system_type }: Typed,
         element: Element,
     ) -> Option<usize> {
         let Element { index, position, .. } = element;
@@ -177,6 +177,7 @@ impl Binder<'_> {
                 format!("group{index}")
             };
             let id = self.add_column(&name, ty, is_instant);
+            self.columns[id].system_type = system_type;
             self.block().group_by.keys.push(GroupKey { id, expr, index, position });
             Some(count)
         })

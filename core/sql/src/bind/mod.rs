@@ -29,6 +29,8 @@ mod sets;
 mod standalone;
 mod subquery;
 mod sugar;
+mod system;
+mod system_functions;
 mod system_time;
 #[cfg(test)]
 mod tests;
@@ -42,6 +44,8 @@ pub use row::RowScope;
 pub use standalone::bind_expression;
 #[cfg(test)]
 pub(crate) use standalone::bind_in;
+pub(crate) use system_functions::is_system_word;
+pub use system_functions::setting_changes;
 pub(crate) use zones::has_time_zone;
 
 use binder::Binder;

@@ -150,7 +150,7 @@ impl Binder<'_> {
                 binding.name = format!("{base}_{suffix}");
             }
             let value = &binding.value;
-            let id = self.add_column(&binding.name, value.ty.clone(), value.is_instant);
+            let id = self.add_column_like(&binding.name, value);
             let expr = binding.value.expr.clone();
             taken.insert(binding.name.clone(), (expr.clone(), 0));
             self.block().select.items.push(Item { id, expr, naming, position });

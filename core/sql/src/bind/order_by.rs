@@ -143,9 +143,7 @@ impl Binder<'_> {
 
     /// None for NULL.
     fn row_count(&mut self, clause: &str, e: &ast::Expr) -> Result<Option<u64>> {
-        if self.expect_parameter(e, SqlType::Int) {
-            return Ok(None);
-        }
+        self.expect_parameter(e, SqlType::Int);
         let mut count = None;
         let bound = self.in_block(&mut |binder| {
             binder.block().clause = Clause::Constant;

@@ -1,12 +1,14 @@
-//! Infers the types of the placeholders `$1`, `$2` and so on, for a client that prepares a
-//! statement before it has their values.
+//! Binds placeholders, and infers the types of their places.
 //!
-//! As in PostgreSQL, the first use decides. A placeholder takes the type of its cast, of the value
-//! beside it, or of a function's parameter, and is otherwise text.
+//! A placeholder with a value binds as that constant. Types are inferred for a client that prepares
+//! a statement before it has the values, and for values that take the type of their place. As in
+//! PostgreSQL, the first use decides. A placeholder takes the type of its cast, of the value beside
+//! it, or of a function's parameter, and is otherwise text.
 
 use super::Binder;
 use super::expression::{comparison, row};
 use super::naming::function_name;
+use crate::Parameter;
 use crate::SqlType::{self, Bool, Date, Float, Int, Json, List, PgInterval, PgTimestampTz, Time};
 use crate::syntax::unnested;
 use crate::typing::postgres::Target;
@@ -15,7 +17,7 @@ use sqlparser::ast::{self, BinaryOperator as B, Expr as E};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use wellhead_base::{Error, Result, SqlState};
-use wellhead_expr::expr::Scalar;
+use wellhead_expr::expr::{Scalar, col};
 
 const TEXT: SqlType = SqlType::String;
 /// The types that are tried for a function's argument, in this order.
@@ -37,22 +39,24 @@ fn constant_argument(function: &str) -> Option<(usize, Scalar)> {
 
 #[derive(Default)]
 pub(super) struct ParameterTypes {
-    /// By index from 0. Each is None until it is known.
-    pub known: RefCell<Vec<Option<Target>>>,
+    /// By name. Each is None until it is known.
+    pub known: RefCell<BTreeMap<String, Option<Target>>>,
     /// Values that stand in for the placeholders where a constant is needed. The others are null.
-    pub samples: RefCell<BTreeMap<usize, Scalar>>,
-    /// By index: the type that a placeholder has wherever it fits, instead of text.
-    pub preferred: Vec<SqlType>,
+    pub samples: RefCell<BTreeMap<String, Scalar>>,
+    /// The type that a placeholder has wherever it fits, instead of text.
+    pub preferred: BTreeMap<String, SqlType>,
+    /// A placeholder binds as the column `$name`, so that the plan shows where its value goes.
+    pub are_columns: bool,
 }
 
 impl ParameterTypes {
-    /// Gives `e` this type if it is a placeholder without one. Returns whether it is a placeholder.
-    pub fn expect(&self, e: &E, target: &Target) -> bool {
-        let Some(index) = placeholder(e) else { return false };
-        if let Some(ty @ None) = self.known.borrow_mut().get_mut(index) {
+    /// Gives `e` this type if it is a placeholder without one.
+    pub fn expect(&self, e: &E, target: &Target) {
+        if let Some(name) = placeholder(e)
+            && let Some(ty @ None) = self.known.borrow_mut().get_mut(name)
+        {
             *ty = Some(target.clone());
         }
-        true
     }
 
     /// Gives `e` a value and its type, if it is a placeholder or the cast of one.
@@ -65,20 +69,22 @@ impl ParameterTypes {
                 bare
             }
         };
-        self.samples.borrow_mut().extend(placeholder(operand).zip(Some(sample)));
+        self.samples
+            .borrow_mut()
+            .extend(placeholder(operand).map(|name| (name.to_owned(), sample)));
     }
 
     /// The type that a placeholder has if nothing else decides.
     fn preferred(&self, e: &E) -> SqlType {
-        placeholder(e).and_then(|index| self.preferred.get(index)).cloned().unwrap_or(TEXT)
+        placeholder(e).and_then(|name| self.preferred.get(name)).cloned().unwrap_or(TEXT)
     }
 
-    fn expect_default(&self, e: &E) -> bool {
-        self.expect(e, &self.preferred(e).into())
+    fn expect_default(&self, e: &E) {
+        self.expect(e, &self.preferred(e).into());
     }
 
     fn is_unknown(&self, e: &E) -> bool {
-        placeholder(e).is_some_and(|index| self.known.borrow().get(index) == Some(&None))
+        placeholder(e).is_some_and(|name| self.known.borrow().get(name) == Some(&None))
     }
 
     pub fn of(&self, e: &E) -> Option<Target> {
@@ -86,12 +92,13 @@ impl ParameterTypes {
     }
 }
 
-fn placeholder(e: &E) -> Option<usize> {
+/// Its name or number.
+pub(super) fn placeholder(e: &E) -> Option<&str> {
     let E::Value(ast::ValueWithSpan { value: ast::Value::Placeholder(name), .. }) = unnested(e)
     else {
         return None;
     };
-    name.strip_prefix('$')?.parse::<usize>().ok()?.checked_sub(1)
+    name.strip_prefix('$')
 }
 
 /// The numbers of rows or groups that bound a window function's frame.
@@ -109,21 +116,67 @@ fn frame_offsets(call: &ast::Function) -> Vec<&E> {
 
 impl Binder<'_> {
     /// See [`ParameterTypes::expect`].
-    pub fn expect_parameter(&self, e: &E, ty: SqlType) -> bool {
-        self.parameters.is_some_and(|types| types.expect(e, &ty.into()))
+    pub fn expect_parameter(&self, e: &E, ty: SqlType) {
+        if let Some(types) = self.parameters {
+            types.expect(e, &ty.into());
+        }
     }
 
     /// The value of a placeholder. For any other expression, it types those among the operands.
     pub fn parameter_node(&mut self, e: &E) -> Result<Option<Typed>> {
-        let (Some(types), Some(pg)) = (self.parameters, self.postgres()) else { return Ok(None) };
-        if !types.expect_default(e) {
-            return self.infer_operands(types, e).map(|()| None);
+        let Some(pg) = self.postgres() else { return Ok(None) };
+        let Some(name) = placeholder(e) else {
+            if let Some(types) = self.parameters {
+                self.infer_operands(types, e)?;
+            }
+            return Ok(None);
+        };
+        if let Some(value) = self.parameter_value(e)? {
+            self.count_nodes(value.elements().map_or(0, <[_]>::len))?;
+            return Ok(Some(value.expression(pg)?.with_instant(true)));
         }
-        let missing =
-            || Error::sql(SqlState::UndefinedParameter, format!("there is no parameter {e}"));
-        let sample = placeholder(e).and_then(|index| types.samples.borrow().get(&index).cloned());
-        let value = typing::literal(sample.unwrap_or(Scalar::Null));
-        pg.convert(value, &types.of(e).ok_or_else(missing)?.ty).map(Some)
+
+        let Some((types, place)) = self.parameters.and_then(|types| Some((types, types.of(e)?)))
+        else {
+            let why = format!("the parameter ${name} has no value");
+            return Err(Error::sql(SqlState::UndefinedParameter, why));
+        };
+        if types.are_columns {
+            return Ok(Some(Typed::new(col(format!("${name}")), place.ty)));
+        }
+        let sample = types.samples.borrow().get(name).cloned();
+        pg.convert(typing::literal(sample.unwrap_or(Scalar::Null)), &place.ty).map(Some)
+    }
+
+    /// The value of a placeholder, for its place if that is being inferred. None if it has none.
+    pub fn parameter_value(&self, e: &E) -> Result<Option<Parameter>> {
+        let Some(name) = placeholder(e) else { return Ok(None) };
+        let place = self.parameters.and_then(|types| {
+            types.expect_default(e);
+            types.of(e)
+        });
+        match (self.text.parameters.get(name), place) {
+            (Some(value), Some(place)) => value
+                .adapted(&place.ty)
+                .map(Some)
+                .map_err(|e| e.reworded(format!("the parameter ${name}: {e}"))),
+            (value, _) => Ok(value.cloned()),
+        }
+    }
+
+    /// `operand IN list`, if `list` is a placeholder whose value is one.
+    pub fn in_parameter(&mut self, operand: &E, list: &E) -> Result<Option<Typed>> {
+        let (Some(pg), Some(value)) = (self.postgres(), self.parameter_value(list)?) else {
+            return Ok(None);
+        };
+        let Some(elements) = value.elements() else { return Ok(None) };
+        self.count_nodes(elements.len())?;
+
+        let mut values = vec![self.expr(operand)?];
+        for element in elements {
+            values.push(element.expression(pg)?);
+        }
+        self.call("in", values).map(Some)
     }
 
     fn infer_operands(&mut self, types: &ParameterTypes, e: &E) -> Result<()> {
@@ -163,7 +216,7 @@ impl Binder<'_> {
                     Some(value) => {
                         self.unify(types, &tests.chain([&**value]).collect::<Vec<_>>())?;
                     }
-                    None => tests.for_each(|test| _ = self.expect_parameter(test, Bool)),
+                    None => tests.for_each(|test| self.expect_parameter(test, Bool)),
                 }
                 let results = conditions.iter().map(|when| &when.result);
                 self.unify(types, &results.chain(else_result.as_deref()).collect::<Vec<_>>())?;
@@ -172,6 +225,9 @@ impl Binder<'_> {
                 for bound in substring_from.iter().chain([length]) {
                     self.expect_parameter(bound, Int);
                 }
+            }
+            E::Interval(interval) if interval.leading_field.is_some() => {
+                self.expect_parameter(&interval.value, Float);
             }
             E::Extract { expr: time, .. } | E::AtTimeZone { timestamp: time, .. } => {
                 self.expect_parameter(time, PgTimestampTz);
@@ -266,6 +322,9 @@ impl Binder<'_> {
         {
             types.expect_constant(argument, sample);
         }
+        if name.ends_with("_build_object") {
+            args.iter().step_by(2).for_each(|key| types.expect_constant(key, "key".into()));
+        }
         for rows in frame_offsets(f) {
             types.expect_constant(rows, Scalar::Int(1));
         }
@@ -291,7 +350,7 @@ impl Binder<'_> {
         let known = self.exprs(&known)?;
         let ty = self.common_type(&known)?;
         if ty != SqlType::Null {
-            unknown.into_iter().for_each(|e| _ = self.expect_parameter(e, ty.clone()));
+            unknown.into_iter().for_each(|e| self.expect_parameter(e, ty.clone()));
         }
         Ok(())
     }
@@ -314,7 +373,7 @@ impl Binder<'_> {
         let before = types.known.borrow().clone();
 
         if !types.preferred.is_empty() {
-            unknown.iter().for_each(|operand| _ = types.expect_default(operand));
+            unknown.iter().for_each(|operand| types.expect_default(operand));
             if self.expr(e).is_ok() {
                 return;
             }
@@ -332,6 +391,6 @@ impl Binder<'_> {
             types.known.borrow_mut().clone_from(&before);
         }
         // The caller then reports the error that text gives.
-        unknown.into_iter().for_each(|e| _ = self.expect_parameter(e, TEXT));
+        unknown.into_iter().for_each(|e| self.expect_parameter(e, TEXT));
     }
 }

@@ -2,9 +2,11 @@
 //! columns PostgreSQL's names. `typing::postgres` has the meaning of calls.
 
 use super::naming::function_name;
+use super::parameters::placeholder;
 use super::scope::Visibility;
 use super::{Binder, Mode};
-use crate::syntax::{name_parts, unnested};
+use crate::syntax::{dotted, name_parts, unnested};
+use crate::system::types::SystemType;
 use crate::typing::postgres::{self, Target};
 use crate::typing::{self, Typed};
 use crate::{Postgres, SqlType};
@@ -25,11 +27,18 @@ impl<'a> Binder<'a> {
         Ok(Some(match e {
             E::Identifier(name) => return self.whole_row(&name.value),
             E::TypedString(typed) => {
-                let Some(text) = typed.value.value.clone().into_string() else { return Ok(None) };
-                pg.cast(typing::literal(text.into()), &Target::of(&typed.data_type)?)?
+                let value = match typed.value.value.clone().into_string() {
+                    Some(text) => typing::literal(text.into()),
+                    None if matches!(typed.value.value, ast::Value::Placeholder(_)) => {
+                        self.expr(&E::Value(typed.value.clone()))?
+                    }
+                    None => return Ok(None),
+                };
+                pg.cast(value, &Target::of(&typed.data_type)?)?
             }
             E::Cast { kind, expr, data_type, format: None } => {
                 let (value, target) = (self.expr(expr)?, Target::of(data_type)?);
+                let value = if target.ty == SqlType::String { self.printed(value)? } else { value };
                 match kind {
                     ast::CastKind::TryCast | ast::CastKind::SafeCast => {
                         pg.try_cast(value, &target)?
@@ -37,11 +46,20 @@ impl<'a> Binder<'a> {
                     _ => pg.cast(value, &target)?,
                 }
             }
+            E::Collate { expr, collation }
+                if ["default", "C", "POSIX"].contains(&dotted(collation).as_str()) =>
+            {
+                self.expr(expr)?
+            }
             E::Interval(interval) => self.postgres_interval(pg, interval)?,
             E::CompoundFieldAccess { root, access_chain } => {
                 return self.subscripted(pg, root, access_chain);
             }
             E::Function(f) => return self.postgres_function(f),
+            E::InList { expr, list, negated } if list.len() == 1 => {
+                let Some(found) = self.in_parameter(expr, &list[0])? else { return Ok(None) };
+                self.negate_if(*negated, found)?
+            }
             _ => return self.postgres_call(e),
         }))
     }
@@ -89,7 +107,7 @@ impl<'a> Binder<'a> {
             }
             E::Like { negated, any: false, expr, pattern, escape_char: Some(escape) }
             | E::ILike { negated, any: false, expr, pattern, escape_char: Some(escape) }
-                if !matches!(&**pattern, E::Value(v) if v.value.clone().into_string().is_some()) =>
+                if [pattern, escape].iter().any(|e| !is_string(e)) =>
             {
                 let name = if matches!(e, E::Like { .. }) { "like" } else { "ilike" };
                 let args = vec![self.expr(expr)?, self.with_default_escape(pattern, escape)?];
@@ -156,6 +174,9 @@ impl<'a> Binder<'a> {
 
         match (text, &written.leading_field) {
             (Some(text), None) => parse(text),
+            (None, None) if placeholder(&written.value).is_some() => {
+                pg.convert(value, &SqlType::PgInterval)
+            }
             // PostgreSQL drops the smaller fields of any other text.
             (Some(text), Some(unit)) if is_plain && text.parse::<i64>().is_ok() => {
                 parse(format!("{text} {unit}"))
@@ -187,8 +208,10 @@ impl<'a> Binder<'a> {
             let mut bound = |e: &Option<E>| e.as_ref().map(|e| self.expr(e)).transpose();
             value = match step {
                 AccessExpr::Subscript(Subscript::Index { index }) => {
-                    let index = self.expr(index)?;
-                    // Tools read `pg_catalog` once, and its vectors start at 0.
+                    let mut index = self.expr(index)?;
+                    if let Some(SystemType::Vector(_)) = value.system_type {
+                        index = self.call("+", vec![index, typing::literal(1.into())])?;
+                    }
                     if let (SqlType::List(_), Expr::Lit(Scalar::Int(n @ ..1))) =
                         (&value.ty, &index.expr)
                         && self.mode == Mode::Continuous
@@ -242,6 +265,10 @@ impl<'a> Binder<'a> {
             None => postgres::to_engine(column),
         }
     }
+}
+
+fn is_string(e: &E) -> bool {
+    matches!(e, E::Value(v) if v.value.clone().into_string().is_some())
 }
 
 fn has_own_rule(op: &B) -> bool {

@@ -5,6 +5,7 @@ use super::from::Input;
 use super::naming::function_name;
 use super::scope::{Binding, Visibility};
 use super::{Binder, clauses};
+use crate::plan::{Item, Naming, Query, Select};
 use crate::syntax::{arguments_of, name_position};
 use crate::typing::{self, Typed, postgres};
 use crate::{Position, aggregate};
@@ -24,6 +25,9 @@ const COMPOSITE_AGGREGATES: [(&[&str], usize, &str); 3] = [
         "_pairs_to_jsonb(array_agg(ARRAY[to_jsonb($1), to_jsonb($2)]))",
     ),
 ];
+
+const SINGLE_VALUES: [&str; 5] =
+    ["current_database", "current_schema", "current_setting", "string_to_array", "version"];
 
 const INTERVAL_FIELDS: [&str; 7] = ["years", "months", "weeks", "days", "hours", "mins", "secs"];
 
@@ -92,7 +96,7 @@ impl Binder<'_> {
             ast::Function { name: name.clone(), args: FunctionArguments::List(list), ..blank };
         let function = function_name(&call);
         if !returns_set(&function) {
-            return Ok(None);
+            return self.single_value(call, alias.as_ref(), at);
         }
 
         self.count_relation()?;
@@ -109,6 +113,28 @@ impl Binder<'_> {
         if let Some(alias) = alias {
             self.apply_alias(&mut input, alias)?;
         }
+        Ok(Some(input))
+    }
+
+    /// A function of one value that clients call in FROM. None for any other.
+    fn single_value(
+        &mut self,
+        call: ast::Function,
+        alias: Option<&ast::TableAlias>,
+        position: Position,
+    ) -> Result<Option<Input>> {
+        let function = function_name(&call);
+        if !SINGLE_VALUES.contains(&function.as_str()) {
+            return Ok(None);
+        }
+
+        let value = self.expr(&E::Function(call))?;
+        let name = alias.map_or(&function, |alias| &alias.name.value);
+        let id = self.add_column_like(name, &value);
+        let items = vec![Item { id, expr: value.expr, naming: Naming::Alias, position }];
+        let rows = self.derived(Query::of_select(Select { items, position, ..Select::default() }));
+        let mut input = self.input(name, rows, false, position);
+        alias.map(|alias| self.apply_alias(&mut input, alias)).transpose()?;
         Ok(Some(input))
     }
 
@@ -211,7 +237,7 @@ fn as_list(f: &ast::Function) -> E {
 }
 
 /// The result has no positions, so errors get that of the call.
-fn parse(text: &str) -> E {
+pub(super) fn parse(text: &str) -> E {
     let tokens = wellhead_expr::expr::text::tokenize(text).expect("a definition is valid");
     let tokens = tokens.into_iter().map(|token| token.token).collect();
     Parser::new(grammar(true)).with_tokens(tokens).parse_expr().expect("a definition is valid")

@@ -39,7 +39,8 @@ impl RowScope {
         text: &Annotations,
         parameters: Option<&ParameterTypes>,
     ) -> Result<Typed> {
-        let mut binder = Binder { parameters, ..Binder::new(text, &NoRelations, Mode::OneOff) };
+        let mut binder = Binder::new(text, &NoRelations, Mode::OneOff);
+        binder.parameters = parameters;
         let clause = if self.0.is_empty() { Clause::Constant } else { Clause::From };
         binder.blocks.push(Block { inputs: self.0.clone(), clause, ..Block::default() });
         binder.allows_volatile = true;

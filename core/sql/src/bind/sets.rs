@@ -73,13 +73,16 @@ impl Binder<'_> {
                 error(first_item(at), &why).with_state(SqlState::DatatypeMismatch)
             })?;
             let is_instant = values.iter().any(|value| value.is_instant);
+            let system_type = values.iter().find_map(|value| value.system_type);
             for ((row, value), query) in rows.iter_mut().zip(values).zip(&queries) {
                 let constant = literal_of((query, &value));
                 let column =
                     self.convert(if value.ty == SqlType::Null { null() } else { value }, &ty);
                 row.push(column.or_else(|_| self.convert(constant, &ty))?);
             }
-            output.push(self.add_column(&name, ty, is_instant));
+            let id = self.add_column(&name, ty, is_instant);
+            self.columns[id].system_type = system_type;
+            output.push(id);
         }
         let inputs = queries.into_iter().zip(rows).collect();
         let set = SetOperation { operator: step.operator, all: step.all, inputs };

@@ -8,19 +8,25 @@ use super::scope::Clause;
 use super::unnest::list_of;
 use crate::SqlType;
 use crate::plan::{Query, Subquery, SubqueryKind};
-use crate::syntax::unnested;
+use crate::syntax::{query_position, unnested};
 use crate::typing::Typed;
 use sqlparser::ast::{self, Expr as E};
 use wellhead_base::{Error, Result, SqlState};
+use wellhead_expr::expr::{Scalar, lit};
 
 impl Binder<'_> {
     pub fn subquery_expression(&mut self, e: &E) -> Result<Typed> {
         let (value, negated) = match e {
             E::Subquery(query) => {
+                let is_unreached = self.unreached.contains(&query_position(query));
                 let query = self.rows(query, Some(1))?;
-                let Typed { ty, is_instant, .. } = self.typed(query.output[0]);
-                let value = self.add_subquery(e, SubqueryKind::Scalar, query, ty);
-                (value.with_instant(is_instant), false)
+                let column = self.typed(query.output[0]);
+                let expr = if is_unreached || self.has_no_rows(&query) {
+                    lit(Scalar::Null).cast(column.ty.physical())
+                } else {
+                    self.add_subquery(e, SubqueryKind::Scalar, query, column.ty.clone()).expr
+                };
+                (Typed { expr, ..column }, false)
             }
             E::Exists { subquery, negated } => {
                 let query = self.rows(subquery, None)?;
@@ -80,6 +86,12 @@ impl Binder<'_> {
 
     pub fn any_element(&mut self, left: &E, operator: &str, list: &E) -> Result<Typed> {
         const ELEMENT: &str = "_element";
+        if operator == "="
+            && let Some(found) = self.in_parameter(left, list)?
+        {
+            return Ok(found);
+        }
+
         let (operand, mut list) = (self.expr(left)?, self.expr(list)?);
         let is_empty =
             crate::plan::arguments(&list.expr, "make_array").is_some_and(<[_]>::is_empty);

@@ -5,6 +5,7 @@
 
 use super::Binder;
 use super::expression::{is_decimal, long_decimal};
+use crate::SqlType;
 use crate::syntax::unnested;
 use crate::typing::{self, Typed};
 use sqlparser::ast::{self, BinaryOperator::Arrow};
@@ -45,7 +46,11 @@ impl Binder<'_> {
 
     fn case(&self, when: Vec<(Typed, Typed)>, otherwise: Option<Typed>) -> Result<Typed> {
         if let Some(pg) = self.postgres() {
-            return Ok(pg.case(when, otherwise)?.with_instant(true));
+            let results = when.iter().map(|(_, then)| then).chain(&otherwise);
+            let mut types = results.filter(|v| v.ty != SqlType::Null).map(|v| v.system_type);
+            let first = types.next().flatten();
+            let system_type = if types.all(|ty| ty == first) { first } else { None };
+            return Ok(pg.case(when, otherwise)?.with_instant(true).with_system_type(system_type));
         }
         let values: Vec<_> = when.iter().map(|(_, then)| then).chain(&otherwise).cloned().collect();
         Ok(typing::case(when, otherwise)?.with_instant(values.iter().any(|v| v.is_instant)))

@@ -47,7 +47,8 @@ impl Binder<'_> {
 
     /// Whether this time after JOIN is that of each left row, or processing time.
     pub fn is_temporal_join(&self, time: &ast::Expr) -> bool {
-        !typed_constant(time, self.text)
+        self.expect_parameter(time, SqlType::PgTimestampTz);
+        !typed_constant(time, self)
             .is_ok_and(|t| t.expr.columns().is_empty() && arguments(&t.expr, PROCTIME).is_none())
     }
 
@@ -61,7 +62,8 @@ impl Binder<'_> {
             let rule = "FOR SYSTEM_TIME AS OF needs a constant timestamp or a parameter";
             version.position.annotate(&e.wrapped(Code::INVALID_ARG, format!("{rule}: {e}")))
         };
-        let mut time = typed_constant(&version.time, self.text).map_err(refuse)?;
+        self.expect_parameter(&version.time, SqlType::PgTimestampTz);
+        let mut time = typed_constant(&version.time, self).map_err(refuse)?;
         if let Some(pg) = self.postgres().filter(|_| !time.ty.is_integer()) {
             time = typing::postgres::to_engine(
                 pg.convert(time, &SqlType::PgTimestampTz).map_err(refuse)?,

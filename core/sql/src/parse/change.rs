@@ -73,7 +73,7 @@ impl TokenCursor<'_> {
         self.change((table, alias), Action::Insert { columns, rows, on_conflict })
     }
 
-    fn separated<T>(&mut self, item: &mut dyn FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
+    pub fn separated<T>(&mut self, item: &mut dyn FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
         let mut items = vec![item(self)?];
         while self.accept_token(&Token::Comma) {
             items.push(item(self)?);
@@ -190,10 +190,11 @@ impl TokenCursor<'_> {
                 t.parsed(item)
             })?;
         }
+        let (action, returning) = (action.into(), returning.into());
         Ok(Change { table, alias, action, returning, text: self.annotations() })
     }
 
-    fn tokens_since(&self, start: usize) -> Tokens {
+    pub fn tokens_since(&self, start: usize) -> Tokens {
         (start..self.p.index()).map(|at| self.p.token_at(at).clone()).collect()
     }
 
@@ -211,7 +212,7 @@ impl TokenCursor<'_> {
     fn query_of(&self, tokens: Tokens) -> Result<Query> {
         let mut query = self.with_tokens(tokens).whole_query()?;
         // A topic's undeclared columns are found by the words of this text.
-        self.source.0.clone_into(&mut query.text);
+        self.text(self.start.0, self.location()).clone_into(&mut query.text);
         Ok(query)
     }
 
@@ -263,7 +264,7 @@ impl TokenCursor<'_> {
 }
 
 /// Tokens without a position.
-fn words(text: &str) -> Tokens {
+pub(super) fn words(text: &str) -> Tokens {
     let tokens = wellhead_expr::expr::text::tokenize(text).expect("they are valid");
     tokens.into_iter().map(|t| TokenWithSpan::new(t.token, Span::empty())).collect()
 }

@@ -1,5 +1,6 @@
 //! A cursor over SQL tokens, with syntax errors that include the position.
 
+use crate::parameters::placeholders::{Placeholder, prepare_tokens};
 use crate::syntax::{Annotations, not_a_file, to_position};
 use crate::{Position, Postgres};
 use sqlparser::parser::{Parser, ParserError};
@@ -14,6 +15,8 @@ const CLAUSES: [&str; 21] = [
     "FROM", "WHERE", "GROUP", "HAVING", "EMIT", "WITHIN", "GRACE", "ON", "JOIN", "LEFT", "RIGHT",
     "FULL", "INNER", "OUTER", "CROSS", "WINDOW", "ORDER", "LIMIT", "UNION", "AS", "VALUES",
 ];
+
+pub const START: (Location, usize) = (Location { line: 1, column: 1 }, 0);
 
 const BEFORE_DURATION: [&str; 4] = ["SIZE", "ADVANCE", "BY", "INTERVAL"];
 
@@ -30,25 +33,31 @@ pub struct TokenCursor<'a> {
     pub postgres: Option<Postgres>,
     /// The statements are those of a streams application.
     pub is_application: bool,
+    /// Where the current statement begins, and that byte of the source.
+    pub start: (Location, usize),
 }
 
 impl<'a> TokenCursor<'a> {
     pub fn new(text: &'a str) -> Result<TokenCursor<'a>> {
-        TokenCursor::in_dialect(text, Some(&Postgres::default()))
+        TokenCursor::in_dialect(text, Some(&Postgres::default()), &[])
     }
     pub fn stored(text: &'a str) -> Result<TokenCursor<'a>> {
-        TokenCursor::in_dialect(text, None)
+        TokenCursor::in_dialect(text, None, &[])
     }
     /// `default` applies unless the text has a clause of its own.
-    pub fn in_dialect(text: &'a str, default: Option<&Postgres>) -> Result<TokenCursor<'a>> {
-        let mut tokens = tokenize(text)?;
+    pub fn in_dialect(
+        text: &'a str,
+        default: Option<&Postgres>,
+        placeholders: &[Placeholder],
+    ) -> Result<TokenCursor<'a>> {
+        let mut tokens = prepare_tokens(tokenize(text)?, placeholders);
         let (text, postgres) = match Postgres::take(&mut tokens)? {
             Some((own, at)) => (&text[..offset(text, at)], Some(own)),
             None => (text, default.cloned()),
         };
         let p = parser_of_tokens(text, tokens, postgres.is_some())?;
         let (source, script) = (SourceText(text), text.into());
-        Ok(TokenCursor { source, p, script, postgres, is_application: false })
+        Ok(TokenCursor { source, p, script, postgres, is_application: false, start: START })
     }
     /// A cursor over other tokens of the same text.
     pub fn with_tokens(&self, tokens: Vec<TokenWithSpan>) -> TokenCursor<'a> {
@@ -72,7 +81,16 @@ impl<'a> TokenCursor<'a> {
     /// The text between two locations.
     pub fn text(&self, start: Location, end: Location) -> &'a str {
         let text = self.source.0;
-        text.get(offset(text, start)..offset(text, end)).unwrap_or(text)
+        text.get(self.offset(start)..self.offset(end)).unwrap_or(text)
+    }
+    /// Counts from the current statement, so that a script is parsed in linear time.
+    pub fn offset(&self, at: Location) -> usize {
+        let (start, before) = self.start;
+        if at < start {
+            return offset(self.source.0, at);
+        }
+        let column = if at.line == start.line { at.column - start.column + 1 } else { at.column };
+        before + offset(&self.source.0[before..], Location::new(at.line - start.line + 1, column))
     }
     /// The text from `start` to the end of the last token that was consumed.
     pub fn text_since(&mut self, start: Location) -> &'a str {
@@ -244,6 +262,11 @@ impl<'a> TokenCursor<'a> {
 
 pub fn is_word(t: &Token, word: &str) -> bool {
     matches!(t, Token::Word(w) if w.quote_style.is_none() && w.value.eq_ignore_ascii_case(word))
+}
+
+/// Whether the token is one of these keywords, which are separated by spaces.
+pub fn is_any(t: &Token, keywords: &str) -> bool {
+    matches!(t, Token::Word(_)) && keywords.split(' ').any(|word| is_word(t, word))
 }
 
 pub fn quoted(name: &str) -> String {

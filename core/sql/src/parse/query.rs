@@ -121,10 +121,8 @@ impl Query {
 
     /// Finds the names in FROM, also after an edit of the tree.
     pub fn with_relations(mut self) -> Result<Query> {
-        let mut versions = std::mem::take(&mut self.annotations.versions);
-        let relations =
-            crate::syntax::relations(&*self.rows()?, &self.annotations.joins, &mut versions);
-        self.annotations.versions = versions;
-        Ok(Query { relations, ..self })
+        let mut annotations = std::mem::take(&mut self.annotations);
+        let relations = crate::syntax::relations(&*self.rows()?, &mut annotations);
+        Ok(Query { relations, annotations, ..self })
     }
 }

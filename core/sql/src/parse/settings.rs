@@ -2,21 +2,39 @@
 //! declarations may be temporary.
 
 use super::cursor::TokenCursor;
+use super::folding::folded_script;
 use super::statement::Grammar;
 use crate::Postgres;
+use crate::parameters::placeholders::Placeholder;
 use crate::syntax::{Parsed, Statement};
 use sqlparser::tokenizer::Token;
 use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::Scalar;
 
-/// `dialect` is that of its first statement.
-pub fn parse_connection_script(script: &str, dialect: &Postgres) -> Result<Vec<Parsed>> {
+/// `dialect` is that of its first statement. The names that its queries give are in lower case.
+pub fn parse_connection_script(
+    script: &str,
+    dialect: &Postgres,
+    grammar: Grammar,
+    placeholders: &[Placeholder],
+) -> Result<Vec<Parsed>> {
+    let statements = as_written(script, dialect, grammar, placeholders)?;
+    match folded_script(script, &statements) {
+        Some(folded) => as_written(&folded, dialect, grammar, placeholders),
+        None => Ok(statements),
+    }
+}
+
+fn as_written(
+    script: &str,
+    dialect: &Postgres,
+    grammar: Grammar,
+    placeholders: &[Placeholder],
+) -> Result<Vec<Parsed>> {
     let (mut rest, mut dialect, mut found) = (script.to_owned(), dialect.clone(), Vec::new());
     loop {
-        let mut t = TokenCursor::in_dialect(&rest, Some(&dialect))?;
-        found.extend(
-            t.statements(Grammar::Connection).map_err(|e| e.or_state(SqlState::SyntaxError))?,
-        );
+        let mut t = TokenCursor::in_dialect(&rest, Some(&dialect), placeholders)?;
+        found.extend(t.statements(grammar).map_err(|e| e.or_state(SqlState::SyntaxError))?);
         let (Some(Parsed { statement: Statement::Set(next), .. }), false) =
             (found.last(), *t.peek() == Token::EOF)
         else {
@@ -36,7 +54,7 @@ impl TokenCursor<'_> {
     }
 
     /// None for any other statement.
-    fn temporary(&mut self) -> Result<Option<Statement>> {
+    pub fn temporary(&mut self) -> Result<Option<Statement>> {
         let mut accept = |head: &[&str]| {
             ["TEMPORARY", "TEMP"].iter().any(|word| self.accept_all(&[head, &[word]].concat()))
         };

@@ -1,6 +1,6 @@
 //! Splits a script into statements, and parses those without a file of their own.
 
-use super::cursor::{TokenCursor, is_word, offset};
+use super::cursor::{TokenCursor, is_word};
 use super::pipeline::ends_in_pipeline;
 use crate::syntax::{Kind, Parsed, Show, Statement};
 use sqlparser::tokenizer::Token;
@@ -17,6 +17,9 @@ pub enum Grammar {
     Cluster,
     /// Those, SET and CREATE TEMPORARY.
     Connection,
+    /// Those of a cluster, CREATE TEMPORARY, and the commands of PostgreSQL's sessions. A `?` is
+    /// always an operator.
+    Protocol,
 }
 
 /// Parses statements that are separated by semicolons.
@@ -99,10 +102,12 @@ impl TokenCursor<'_> {
             }
 
             let (position, start) = (self.position(), self.location());
+            self.start = (start, self.offset(start));
             let statement = match grammar {
                 Grammar::Application => self.statement(),
                 Grammar::Cluster => self.cluster_statement(),
                 Grammar::Connection => self.connection_statement(),
+                Grammar::Protocol => self.protocol_statement(),
             };
             let statement = statement.map_err(|e| {
                 self.unsupported_syntax(start).unwrap_or_else(|| position.annotate(&e))
@@ -114,7 +119,7 @@ impl TokenCursor<'_> {
                     return Err(self.unexpected("expected the end of the statement"));
                 }
                 _ if self.is_application => None,
-                Token::EOF => script.get(offset(script, start)..),
+                Token::EOF => script.get(self.start.1..),
                 _ => Some(self.text(start, self.location())),
             };
             let text = text.map_or_default(|text| self.with_clause(text.trim_end()));

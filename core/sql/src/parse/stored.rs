@@ -1,46 +1,10 @@
 //! Parses scripts for the cluster's catalog, which has statements that an application lacks: sinks,
-//! pipelines, PAUSE, RESUME, SKIP, REPLAY, OWNER TO and pull queries.
+//! pipelines, PAUSE, RESUME, SKIP, REPLAY and OWNER TO.
 
 use super::cursor::{TokenCursor, is_word, offset};
 use crate::syntax::{CreateQuery, CreateSink, RecoveryAction, Statement};
 use sqlparser::tokenizer::Token;
 use wellhead_base::Result;
-use wellhead_expr::expr::Expr;
-use wellhead_expr::expr::text::{DefaultResolver, ExprConverter};
-
-/// `SELECT columns FROM table [WHERE condition] [LIMIT n]`, and no other clause.
-#[derive(Clone, Debug)]
-pub struct SimpleSelect {
-    /// Empty for `*`.
-    pub columns: Vec<String>,
-    pub table: String,
-    pub filter: Option<Expr>,
-    pub limit: Option<usize>,
-}
-
-impl SimpleSelect {
-    /// None for any other statement.
-    pub fn parse(text: &str) -> Option<SimpleSelect> {
-        let mut t = TokenCursor::new(text).ok()?;
-        t.expect("SELECT").ok()?;
-        let mut columns = Vec::new();
-        if !t.accept_token(&Token::Mul) {
-            while columns.is_empty() || t.accept_token(&Token::Comma) {
-                columns.push(t.name("a column").ok()?);
-            }
-        }
-        t.expect("FROM").ok()?;
-        let (table, mut filter, mut limit) = (t.name("a table").ok()?, None, None);
-        if t.accept("WHERE") {
-            let tree = t.parse_expr().ok()?;
-            filter = Some(ExprConverter::new(t.source, &DefaultResolver).expr(&tree).ok()?);
-        }
-        if t.accept("LIMIT") {
-            limit = Some(t.p.next_token().to_string().parse().ok()?);
-        }
-        t.at_end().then_some(SimpleSelect { columns, table, filter, limit })
-    }
-}
 
 impl TokenCursor<'_> {
     pub fn cluster_statement(&mut self) -> Result<Statement> {

@@ -5,7 +5,7 @@
 //! in GROUP BY, `TUMBLE([time,] milliseconds)`, PARTITION BY is DISTRIBUTE BY, and a window table
 //! function is a subquery (see `window_table`). The other clauses are returned beside the tree.
 
-use super::cursor::{TokenCursor, is_word};
+use super::cursor::{START, TokenCursor, is_word};
 use crate::plan::{Emit, TimeWindow};
 use crate::syntax::{
     Annotations, JoinClauses, Part, Query, TableVersion, WindowClause, to_position,
@@ -96,7 +96,8 @@ impl TokenCursor<'_> {
             let p = Parser::new(grammar(postgres.is_some()))
                 .with_recursion_limit(depth_max)
                 .with_tokens_with_locations(standard);
-            let mut rest = TokenCursor { source, p, script, postgres, is_application: false };
+            let mut rest =
+                TokenCursor { source, p, script, postgres, is_application: false, start: START };
             let tree = rest.p.parse_statement();
             let tree = rest.parsed(tree)?;
             if rest.at_end() {
@@ -426,7 +427,8 @@ impl Pass<'_, '_> {
                 Part::Other
             }
             Keyword::LIMIT | Keyword::OFFSET
-                if matches!(t.peek_second(), Token::Number(..)) || t.at_parameter(1) =>
+                if matches!(t.peek_second(), Token::Number(..) | Token::Placeholder(_))
+                    || t.at_parameter(1) =>
             {
                 Part::Limit
             }

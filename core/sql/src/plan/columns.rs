@@ -2,6 +2,7 @@
 
 use super::rewrite;
 use crate::SqlType;
+use crate::system::types::SystemType;
 use std::fmt;
 use wellhead_base::{Error, Result};
 use wellhead_expr::expr::{Expr, col};
@@ -44,6 +45,8 @@ pub struct Column {
     pub ty: SqlType,
     /// See [`crate::typing::Typed::is_instant`].
     pub is_instant: bool,
+    /// See [`crate::typing::Typed::system_type`].
+    pub system_type: Option<SystemType>,
 }
 
 /// All columns of a statement, indexed by their ids.
@@ -52,7 +55,7 @@ pub struct Columns(Vec<Column>);
 
 impl Columns {
     pub fn add(&mut self, name: &str, ty: SqlType) -> ColumnId {
-        self.0.push(Column { name: name.to_owned(), ty, is_instant: false });
+        self.0.push(Column { name: name.to_owned(), ty, is_instant: false, system_type: None });
         ColumnId(self.0.len() - 1)
     }
 

@@ -3,6 +3,8 @@
 use super::{Annotations, Query};
 use crate::typing::postgres::Target;
 use sqlparser::ast;
+use std::ops::ControlFlow;
+use std::sync::Arc;
 
 /// An expression, or with None the keyword DEFAULT.
 pub type Value = Option<ast::Expr>;
@@ -13,9 +15,24 @@ pub struct Change {
     pub table: String,
     /// The name by which its expressions qualify the table's columns.
     pub alias: String,
-    pub action: Action,
-    pub returning: Vec<ast::SelectItem>,
+    pub action: Arc<Action>,
+    pub returning: Arc<[ast::SelectItem]>,
     pub text: Annotations,
+}
+
+impl Change {
+    /// One of its queries, with the values of its placeholders.
+    pub fn with_values(&self, query: &Query) -> Query {
+        let mut query = query.clone();
+        query.annotations.parameters = self.text.parameters.clone();
+        query
+    }
+
+    /// Whether it is an INSERT ... VALUES that treats the rows of all sets of values alike.
+    pub fn inserts_alike(&self) -> bool {
+        matches!(&*self.action, Action::Insert { rows: NewRows::Values(_), on_conflict, .. }
+            if !on_conflict.as_ref().is_some_and(OnConflict::has_placeholders))
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -39,13 +56,26 @@ pub enum NewRows {
     Query(Box<Query>),
 }
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct OnConflict {
     /// Empty for any conflict.
     pub columns: Vec<String>,
     /// Empty for DO NOTHING.
     pub assignments: Vec<(String, Value)>,
     pub filter: Option<ast::Expr>,
+}
+
+impl OnConflict {
+    fn has_placeholders(&self) -> bool {
+        let find = |e: &ast::Expr| match e {
+            ast::Expr::Value(v) if matches!(v.value, ast::Value::Placeholder(_)) => {
+                ControlFlow::Break(())
+            }
+            _ => ControlFlow::Continue(()),
+        };
+        let values = self.assignments.iter().map(|(_, value)| value);
+        values.chain([&self.filter]).flatten().any(|e| ast::visit_expressions(e, find).is_break())
+    }
 }
 
 #[derive(Clone, Debug)]

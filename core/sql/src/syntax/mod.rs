@@ -4,6 +4,7 @@ mod change;
 mod nodes;
 mod query;
 mod relations;
+mod session;
 mod statement;
 mod unbound;
 
@@ -15,8 +16,9 @@ pub(crate) use nodes::{
     to_position,
 };
 pub use query::{Annotations, Part, Query, WindowClause};
-pub(crate) use relations::relations;
 pub use relations::{JoinClauses, READERS, RelationName, TableVersion};
+pub(crate) use relations::{relations, unfolded_aliases};
+pub use session::{Command, CopyFormat, CopyOptions};
 pub use statement::{
     Column, CreatePipeline, CreateQuery, CreateSink, Kind, Options, Parsed, RecoveryAction, Show,
     Statement, option, positioned,

@@ -1,9 +1,10 @@
 //! A parsed query: sqlparser's tree, and what that tree cannot hold.
 
 use super::relations::{JoinClauses, TableVersion};
-use super::{RelationName, integer, name_position, unnested};
+use super::{RelationName, conjuncts, integer, name_position, unnested};
 use crate::Position;
 use crate::plan::{Emit, TimeWindow};
+use crate::system::System;
 use sqlparser::ast;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -43,6 +44,16 @@ impl Query {
         super::READERS.into_iter().find(|name| self.annotations.mentions(name) > 0)
     }
 
+    /// Whether it is one SELECT of one name, whose conditions are all equalities.
+    pub fn may_be_lookup(&self) -> bool {
+        let ast::Statement::Query(query) = &*self.tree else { return false };
+        let filter = query.body.as_select().and_then(|select| select.selection.as_ref());
+        let is_equality =
+            |e: &ast::Expr| matches!(e, ast::Expr::BinaryOp { op: ast::BinaryOperator::Eq, .. });
+        self.relations.len() == 1
+            && filter.is_some_and(|e| conjuncts(e).into_iter().all(is_equality))
+    }
+
     /// Whether the outermost SELECT has several inputs.
     pub fn has_joins(&self) -> bool {
         let ast::Statement::Query(query) = &*self.tree else { return false };
@@ -63,6 +74,10 @@ pub struct Annotations {
     pub script: Arc<str>,
     /// None in a stored text of the classic dialect.
     pub postgres: Option<crate::Postgres>,
+    /// The values of the placeholders. A script gives them to a copy for each execution.
+    pub parameters: crate::Parameters,
+    /// What it can read of PostgreSQL's catalog. See [`System::attach`].
+    pub(crate) system: Option<Arc<System>>,
     pub emit: Option<Emit>,
     pub state_ttl_ms: Option<(i64, Position)>,
     /// The option `ESCAPE_FORMULAS` of COPY.
@@ -75,6 +90,8 @@ pub struct Annotations {
     pub joins: Vec<JoinClauses>,
     /// Every FOR SYSTEM_TIME AS OF, also those of `joins`.
     pub versions: Vec<TableVersion>,
+    /// The unquoted names that it gives to columns, if they have a capital letter.
+    pub(crate) unfolded: Vec<Position>,
     pub(crate) windows: Vec<WindowClause>,
     /// The names in FROM that were written in apostrophes.
     pub(crate) files: Vec<Position>,

@@ -1,5 +1,6 @@
 //! The names of the streams, tables, views and files that a query reads.
 
+use super::Annotations;
 use super::{dotted, plain_arguments, table_position, to_position, unnested};
 use crate::Position;
 use crate::plan::TableOptions;
@@ -73,18 +74,30 @@ fn option(hint: &ast::Expr) -> Result<(String, String)> {
 }
 
 /// Every name for which the binder may ask the catalog, each once with its options.
-/// `joins` has expressions that are not in the tree. Marks the `versions` that follow a name.
-pub(crate) fn relations(
-    query: &ast::Query,
-    joins: &[JoinClauses],
-    versions: &mut [TableVersion],
-) -> Vec<RelationName> {
+/// Marks the versions that follow a name, and notes the aliases that are not in lower case.
+pub(crate) fn relations(query: &ast::Query, text: &mut Annotations) -> Vec<RelationName> {
+    let Annotations { joins, versions, unfolded, .. } = text;
     let mut collector = Collector { versions, ..Collector::default() };
     let _ = query.visit(&mut collector);
     for e in joins.iter().flat_map(|join| join.as_of.iter().chain(&join.match_condition)) {
         let _ = (**e).visit(&mut collector);
     }
+    *unfolded = collector.unfolded;
     collector.found
+}
+
+/// The position of an unquoted name that has a capital letter.
+pub(crate) fn unfolded(name: &ast::Ident) -> Option<Position> {
+    let is_unfolded =
+        name.quote_style.is_none() && name.value.bytes().any(|b| b.is_ascii_uppercase());
+    is_unfolded.then(|| to_position(name.span.start))
+}
+
+pub(crate) fn unfolded_aliases(items: &[ast::SelectItem]) -> impl Iterator<Item = Position> {
+    items.iter().filter_map(|item| match item {
+        ast::SelectItem::ExprWithAlias { alias, .. } => unfolded(alias),
+        _ => None,
+    })
 }
 
 #[derive(Default)]
@@ -93,6 +106,13 @@ struct Collector<'a> {
     /// The WITH clause of each enclosing query.
     scopes: Vec<WithScope>,
     found: Vec<RelationName>,
+    unfolded: Vec<Position>,
+}
+
+impl Collector<'_> {
+    fn add_columns_of(&mut self, alias: &ast::TableAlias) {
+        self.unfolded.extend(alias.columns.iter().filter_map(|column| unfolded(&column.name)));
+    }
 }
 
 struct WithScope {
@@ -106,6 +126,7 @@ impl Visitor for Collector<'_> {
 
     fn pre_visit_query(&mut self, query: &ast::Query) -> ControlFlow<()> {
         let ctes = query.with.iter().flat_map(|with| &with.cte_tables);
+        ctes.clone().for_each(|cte| self.add_columns_of(&cte.alias));
         let names = ctes.map(|cte| cte.alias.name.value.to_lowercase()).collect();
         let visible = usize::from(query.with.as_ref().is_some_and(|with| with.recursive));
         self.scopes.push(WithScope { names, visible });
@@ -118,7 +139,19 @@ impl Visitor for Collector<'_> {
         ControlFlow::Continue(())
     }
 
+    fn pre_visit_select(&mut self, select: &ast::Select) -> ControlFlow<()> {
+        self.unfolded.extend(unfolded_aliases(&select.projection));
+        ControlFlow::Continue(())
+    }
+
     fn pre_visit_table_factor(&mut self, table: &TableFactor) -> ControlFlow<()> {
+        if let TableFactor::Table { alias: Some(alias), .. }
+        | TableFactor::Derived { alias: Some(alias), .. }
+        | TableFactor::Function { alias: Some(alias), .. }
+        | TableFactor::UNNEST { alias: Some(alias), .. } = table
+        {
+            self.add_columns_of(alias);
+        }
         if let Some(version) = self.versions.iter_mut().find(|version| version.follows(table)) {
             version.follows_table = true;
         }

@@ -122,6 +122,8 @@ pub enum Statement {
     Set(Postgres),
     /// CREATE TEMPORARY, with its `Create` or the `Replace` of one. Only its connection knows it.
     Temporary(Box<Statement>),
+    /// Only the grammar of PostgreSQL's protocol has it.
+    Session(super::Command),
 }
 
 impl Statement {

@@ -1,6 +1,7 @@
 //! A physical expression with its logical type, and the forms in which times and intervals are
 //! computed.
 
+use crate::system::types::SystemType;
 use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Decimal;
 use wellhead_expr::Type;
@@ -21,17 +22,23 @@ pub struct Typed {
     /// It is known to be a `timestamptz`, or a list of them. Any other timestamp may be an instant
     /// or a local time.
     pub is_instant: bool,
+    /// Its type in PostgreSQL's catalog, such as `oid`. An operator's result has none.
+    pub system_type: Option<SystemType>,
 }
 
 impl Typed {
     pub fn new(expr: Expr, ty: SqlType) -> Typed {
-        Typed { expr, ty, is_instant: false }
+        Typed { expr, ty, is_instant: false, system_type: None }
     }
 
     /// Only a timestamp can be an instant.
     pub(crate) fn with_instant(self, is_instant: bool) -> Typed {
         let element = if let SqlType::List(element) = &self.ty { element } else { &self.ty };
         Typed { is_instant: is_instant && *element == SqlType::Timestamp, ..self }
+    }
+
+    pub(crate) fn with_system_type(self, system_type: Option<SystemType>) -> Typed {
+        Typed { system_type, ..self }
     }
 
     pub(super) fn with_type(self, ty: SqlType) -> Typed {

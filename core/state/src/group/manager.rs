@@ -11,13 +11,14 @@ use super::membership::{GroupType, Membership};
 use super::offsets::{DeletedTopics, OffsetAndMetadata, OffsetCommit};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use wellhead_base::ids::{LOAD_PREFIX, QUERY_PREFIX};
 use wellhead_base::{Code, Error, TopicId};
 use wellhead_wire::messages::describe_groups_response::DescribedGroup;
 
 /// These groups never expire. A stored query that lost its offsets during a long pause would repeat
 /// its output, and a file whose checkpoint was lost would be loaded twice. Dropping the query, or
 /// deleting the loaded topic, deletes the group.
-const PERMANENT_PREFIXES: [&str; 2] = ["wellhead-query-", "wellhead-load-"];
+const PERMANENT_PREFIXES: [&str; 2] = [QUERY_PREFIX, LOAD_PREFIX];
 
 /// One row of ListGroups.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,10 +7,9 @@
 use super::key_index::partitioner;
 use super::{DEAD_LETTER_OPT_IN, Decision, MetadataImage, Record, Topic, api_error, is_internal};
 use std::collections::BTreeMap;
+use wellhead_base::ids::QUERY_PREFIX;
 use wellhead_base::props::purpose::{PROPERTY, Purpose};
 use wellhead_base::{Code, Error, TopicId};
-
-const STORED_QUERY_PREFIX: &str = "wellhead-query-";
 
 type Configs = BTreeMap<String, String>;
 
@@ -114,7 +113,7 @@ impl MetadataImage {
                 takes_dead_letters(configs)
                     || self.queues().any(|group| self.is_queue_topic(group, topic.id))
             }
-            Purpose::Managed => topic.name.starts_with(STORED_QUERY_PREFIX),
+            Purpose::Managed => topic.name.starts_with(QUERY_PREFIX),
             _ => false,
         };
         is_implied || self.declared_purposes(topic.id).is_some_and(|list| purpose.is_in(list))

@@ -30,6 +30,8 @@ pub(super) struct CatalogObject {
     pub listed: Option<Vec<String>>,
     /// True for the result of any query that this release has planned. Only 0.5.0 reads it.
     pub is_new: bool,
+    /// Identifies the cluster's definition from which it was imported.
+    pub revision: Option<u64>,
 }
 
 impl CatalogObject {
@@ -47,6 +49,7 @@ impl CatalogObject {
             instants: Vec::new(),
             listed: None,
             is_new: false,
+            revision: None,
         }
     }
     pub(super) fn topic(&self) -> Option<&str> {

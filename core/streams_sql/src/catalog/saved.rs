@@ -106,10 +106,37 @@ impl Catalog {
     /// Adds an exported object. It does no I/O.
     #[doc(hidden)]
     pub fn import(&mut self, exported: Value) -> Result<()> {
+        self.import_revision(exported, None)
+    }
+
+    /// The revision with which the object was imported.
+    #[doc(hidden)]
+    pub fn revision(&self, name: &str) -> Option<u64> {
+        self.objects[self.index_of(name)?].revision
+    }
+
+    /// Adds an object of another detached catalog, unless this one has its name. They share it.
+    #[doc(hidden)]
+    pub fn share(&mut self, from: &Catalog, name: &str) -> Result<()> {
+        let shared = &from.objects[from.object(name)?];
+        if !self.contains(&shared.entry.name) {
+            self.indexes.insert(shared.entry.name.clone(), self.objects.len());
+            self.objects.push(shared.clone());
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::import`], with a number that changes with the definition.
+    #[doc(hidden)]
+    pub fn import_revision(&mut self, exported: Value, revision: Option<u64>) -> Result<()> {
         let SavedObject { entry, time, details } = serde_json::from_value(exported)
             .map_err(|e| Error::invalid_arg(format!("the definition cannot be read: {e}")))?;
         self.check_name(&entry.name, false)?;
-        self.add(CatalogObject { time, ..defined(&Plan::default(), None, entry, details)? });
+        self.add(CatalogObject {
+            time,
+            revision,
+            ..defined(&Plan::default(), None, entry, details)?
+        });
         Ok(())
     }
 }

@@ -7,13 +7,14 @@
 //! An input is *lost* if it is restored empty, and no query writes all of it again. Its readers'
 //! offsets say so, and a reader stops instead of replacing its restored rows by a replay.
 
-use super::super::role::{QUERY_PREFIX, Role};
+use super::super::role::Role;
 use super::notes::some_of;
 use super::plan::RestoredTopic;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::Result;
+use wellhead_base::ids::{QUERY_PREFIX, query_application};
 use wellhead_tier::restore::Extent;
 
 /// The stored queries and sinks, by the id of their application.
@@ -315,7 +316,7 @@ impl Query {
             lost_inputs: BTreeSet::new(),
         };
         let adopted = job.adoption.filter(|adoption| adoption.by == id);
-        (adopted.map_or_else(|| format!("{QUERY_PREFIX}{id:016x}"), |a| a.application), query)
+        (adopted.map_or_else(|| query_application(id), |a| a.application), query)
     }
 }
 

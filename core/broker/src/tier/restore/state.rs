@@ -4,13 +4,13 @@
 //! they expect, and for the queries that are rebuilt. A record that cannot be decoded is left to
 //! its coordinator.
 
-use super::super::role::QUERY_PREFIX;
 use super::plan::Restore;
 use super::queries::Queries;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wellhead_base::TopicId;
+use wellhead_base::ids::QUERY_PREFIX;
 use wellhead_state::group::{self, GroupRecord};
 use wellhead_state::image::{CATALOG_TOPIC, OFFSETS_TOPIC, SHARE_STATE_TOPIC};
 use wellhead_tier::restore::{RecordEdit, RecordEditor};

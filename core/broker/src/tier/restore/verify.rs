@@ -2,7 +2,7 @@
 
 use super::super::Tier;
 use super::super::controller::is_system;
-use super::super::role::{QUERY_PREFIX, Role};
+use super::super::role::Role;
 use super::Job;
 use super::notes::some_of;
 use super::plan::RestoredTopic;
@@ -14,6 +14,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wellhead_base::env::Rng;
+use wellhead_base::ids::QUERY_PREFIX;
 use wellhead_base::props::purpose::Purpose;
 use wellhead_base::{Code, Error, Result};
 use wellhead_state::image::{CATALOG_TOPIC, MetadataImage, Topic};

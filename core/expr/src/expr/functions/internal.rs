@@ -4,7 +4,7 @@
 
 use super::strings::write_text;
 use super::time::add_months;
-use super::{Args, BoundCall, Function, TRY, bytes, decimal_arith, row};
+use super::{Args, BoundCall, Function, TRY, VARIADIC, bytes, decimal_arith, row, row_set};
 use crate::decimal::DIGITS_MAX;
 use crate::expr::eval::{NumberArg, StringArg, Value, decimal_column, per_row};
 use crate::logical::{Interval, time};
@@ -24,6 +24,7 @@ pub(super) const TABLE: &[Function] = &[
     row("_divide", &[], (3, 3), "_divide(a, b, scale): truncated", decimal_arith::at_scale),
     row("_quotient", &[], (3, 3), "_quotient(a, b, scale): rounded", decimal_arith::at_scale),
     row("_saturate", &[], (2, 2), "_saturate(a, scale): a clamping cast", decimal_arith::saturate),
+    row("_rows_in", &[], (3, VARIADIC), "_rows_in(width, fields): a row IN rows", row_set::bind),
     row("_single_row", &[], (1, 1), "_single_row(count): fails above 1", |a| {
         ints(a, &[Type::Int], |args, row| Some(int(&args[0], row)).filter(|count| *count <= 1))
     }),

@@ -21,6 +21,7 @@ mod nested;
 pub(super) mod postgres;
 #[cfg(test)]
 mod reference_tests;
+mod row_set;
 #[doc(hidden)]
 pub mod spellings;
 mod strings;

@@ -1,58 +1,42 @@
 //! Formats and parses timestamps by a pattern of C's `strftime` or Java's `DateTimeFormatter`.
+//!
+//! A pattern is translated to chrono's items. Only fractions and zones, of which chrono has fewer
+//! forms, are read and written here.
 
-use super::time::{midnight, part};
-use crate::expr::datetime::{DAY_MS, date_of};
 use crate::expr::zone::Zone;
+use chrono::format::{self, Fixed, Numeric, Pad, Parsed};
+use chrono::{DateTime, NaiveDate};
 use std::fmt::Write;
 
 pub(super) const SPECIFIERS: &str =
     "%Y %y %m %d %H %I %M %S %p %f %g %j %a %A %b %B %u %w %V %G %F %T %z %Z %%";
 pub(super) const LETTERS: &str =
     "yyyy yy M MM MMM MMMM d dd DDD EEE EEEE HH hh a mm ss SSS X XX XXX x Z z";
-const DAYS: &[&str] =
-    &["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
-#[rustfmt::skip]
-const MONTHS: &[&str] = &[
-    "January", "February", "March", "April", "May", "June", "July", "August", "September",
-    "October", "November", "December",
-];
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Part {
-    Year,
-    /// Two digits, in the century that starts with this year.
-    ShortYear(i64),
-    Month,
-    Day,
-    DayOfYear,
-    Hour,
-    Hour12,
-    Minute,
-    Second,
-    /// A part of `date_part` that can only be formatted.
-    Derived(&'static str),
-}
-
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 enum Item {
     Literal(char),
-    /// With its minimum width.
-    Number(Part, usize),
+    Field(format::Item<'static>),
+    /// Two digits, in the century that starts with this year.
+    ShortYear(Pad, i32),
     /// This many digits of a second.
     Fraction(usize),
-    MonthName {
-        full: bool,
-    },
-    DayName {
-        full: bool,
-    },
-    Meridiem,
+    /// The fraction of a second as a number, in which a millisecond has this value.
+    Subsecond(i64),
     /// The width is 1 for `+02`, 2 for `+0200` and 3 for `+02:00`. `zulu` writes UTC as `Z`.
     Offset {
         width: usize,
         zulu: bool,
     },
     ZoneName,
+}
+
+fn number(field: Numeric, pad: Pad) -> Item {
+    Item::Field(format::Item::Numeric(field, pad))
+}
+
+fn name(field: Fixed) -> Item {
+    Item::Field(format::Item::Fixed(field))
 }
 
 pub(super) struct Pattern(Vec<Item>);
@@ -71,29 +55,30 @@ impl Pattern {
                 continue;
             }
 
-            let padded = rest.next_if_eq(&'-').is_none();
-            let number = |part, width| Item::Number(part, if padded { width } else { 1 });
+            let pad = if rest.next_if_eq(&'-').is_some() { Pad::None } else { Pad::Zero };
             let item = match rest.next().unwrap_or_default() {
-                'Y' => number(Part::Year, 4),
-                'y' => number(Part::ShortYear(1969), 2),
-                'm' => number(Part::Month, 2),
-                'd' => number(Part::Day, 2),
-                'j' => number(Part::DayOfYear, 3),
-                'H' => number(Part::Hour, 2),
-                'I' => number(Part::Hour12, 2),
-                'M' => number(Part::Minute, 2),
-                'S' => number(Part::Second, 2),
-                'f' if padded => Item::Fraction(6),
-                'g' if padded => Item::Fraction(3),
-                'f' => number(Part::Derived("microsecond"), 1),
-                'g' => number(Part::Derived("millisecond"), 1),
-                'G' => number(Part::Derived("isoyear"), 4),
-                'V' => number(Part::Derived("week"), 2),
-                'u' => number(Part::Derived("isodow"), 1),
-                'w' => number(Part::Derived("dow"), 1),
-                c @ ('a' | 'A') => Item::DayName { full: c == 'A' },
-                c @ ('b' | 'B') => Item::MonthName { full: c == 'B' },
-                'p' => Item::Meridiem,
+                'Y' => number(Numeric::Year, pad),
+                'y' => Item::ShortYear(pad, 1969),
+                'm' => number(Numeric::Month, pad),
+                'd' => number(Numeric::Day, pad),
+                'j' => number(Numeric::Ordinal, pad),
+                'H' => number(Numeric::Hour, pad),
+                'I' => number(Numeric::Hour12, pad),
+                'M' => number(Numeric::Minute, pad),
+                'S' => number(Numeric::Second, pad),
+                'f' if pad == Pad::Zero => Item::Fraction(6),
+                'g' if pad == Pad::Zero => Item::Fraction(3),
+                'f' => Item::Subsecond(1000),
+                'g' => Item::Subsecond(1),
+                'G' => number(Numeric::IsoYear, pad),
+                'V' => number(Numeric::IsoWeek, pad),
+                'u' => number(Numeric::WeekdayFromMon, pad),
+                'w' => number(Numeric::NumDaysFromSun, pad),
+                'a' => name(Fixed::ShortWeekdayName),
+                'A' => name(Fixed::LongWeekdayName),
+                'b' => name(Fixed::ShortMonthName),
+                'B' => name(Fixed::LongMonthName),
+                'p' => name(Fixed::UpperAmPm),
                 'z' => Item::Offset { width: 2, zulu: false },
                 'Z' => Item::ZoneName,
                 '%' => Item::Literal('%'),
@@ -120,19 +105,22 @@ impl Pattern {
                 continue;
             }
             let width = 1 + std::iter::from_fn(|| rest.next_if_eq(&c)).count();
+            let pad = if width == 1 { Pad::None } else { Pad::Zero };
             items.push(match (c, width) {
-                ('y' | 'u', 2) => Item::Number(Part::ShortYear(2000), 2),
-                ('y' | 'u', ..=4) => Item::Number(Part::Year, width),
-                ('M', ..=2) => Item::Number(Part::Month, width),
-                ('M', ..=4) => Item::MonthName { full: width == 4 },
-                ('d', ..=2) => Item::Number(Part::Day, width),
-                ('D', 1 | 3) => Item::Number(Part::DayOfYear, width),
-                ('E', ..=4) => Item::DayName { full: width == 4 },
-                ('H', ..=2) => Item::Number(Part::Hour, width),
-                ('h', ..=2) => Item::Number(Part::Hour12, width),
-                ('a', 1) => Item::Meridiem,
-                ('m', ..=2) => Item::Number(Part::Minute, width),
-                ('s', ..=2) => Item::Number(Part::Second, width),
+                ('y' | 'u', 2) => Item::ShortYear(pad, 2000),
+                ('y' | 'u', ..=4) => number(Numeric::Year, pad),
+                ('M', ..=2) => number(Numeric::Month, pad),
+                ('M', 3) => name(Fixed::ShortMonthName),
+                ('M', 4) => name(Fixed::LongMonthName),
+                ('d', ..=2) => number(Numeric::Day, pad),
+                ('D', 1 | 3) => number(Numeric::Ordinal, pad),
+                ('E', ..=3) => name(Fixed::ShortWeekdayName),
+                ('E', 4) => name(Fixed::LongWeekdayName),
+                ('H', ..=2) => number(Numeric::Hour, pad),
+                ('h', ..=2) => number(Numeric::Hour12, pad),
+                ('a', 1) => name(Fixed::UpperAmPm),
+                ('m', ..=2) => number(Numeric::Minute, pad),
+                ('s', ..=2) => number(Numeric::Second, pad),
                 ('S', ..=9) => Item::Fraction(width),
                 ('X' | 'x', ..=3) => Item::Offset { width, zulu: c == 'X' },
                 ('Z', ..=3) => Item::Offset { width: 2, zulu: false },
@@ -151,7 +139,14 @@ impl Pattern {
 
     /// Fails if the pattern has a field that [`Self::parse`] cannot read.
     pub fn for_parsing(self) -> Result<Pattern, String> {
-        if self.0.iter().any(|item| matches!(item, Item::Number(Part::Derived(_), _))) {
+        use Numeric::{IsoWeek, IsoYear, NumDaysFromSun, WeekdayFromMon};
+        let is_derived = |item: &Item| match item {
+            Item::Field(format::Item::Numeric(field, _)) => {
+                matches!(field, IsoYear | IsoWeek | WeekdayFromMon | NumDaysFromSun)
+            }
+            other => matches!(other, Item::Subsecond(_)),
+        };
+        if self.0.iter().any(is_derived) {
             return Err("cannot be parsed: %G %V %u %w %-f %-g are for formatting".to_owned());
         }
         Ok(self)
@@ -159,34 +154,23 @@ impl Pattern {
 
     pub fn format(&self, instant: i64, zone: Zone, out: &mut String) -> Option<()> {
         let local = zone.to_local(instant)?;
-        let ((year, month, day), ms) =
-            (date_of(local.div_euclid(DAY_MS)), local.rem_euclid(DAY_MS));
-        let value = |of| match of {
-            Part::Year => year,
-            Part::ShortYear(_) => year.rem_euclid(100),
-            Part::Month => month,
-            Part::Day => day,
-            Part::DayOfYear => part("doy")(local),
-            Part::Hour => ms / 3_600_000,
-            Part::Hour12 => (ms / 3_600_000 + 11) % 12 + 1,
-            Part::Minute => ms / 60_000 % 60,
-            Part::Second => ms / 1000 % 60,
-            Part::Derived(unit) if unit.ends_with("second") => part(unit)(ms % 1000),
-            Part::Derived(unit) => part(unit)(local),
+        let time = DateTime::from_timestamp_millis(local)?.naive_utc();
+        let ms = local.rem_euclid(1000);
+        let write = |field: &format::Item<'_>, out: &mut String| {
+            time.format_with_items([field].into_iter()).write_to(out).ok()
         };
-        let name = |name: &'static str, full| if full { name } else { &name[..3] };
+
         for item in &self.0 {
             match *item {
                 Item::Literal(c) => out.push(c),
-                Item::Number(of, width) => write!(out, "{:0width$}", value(of)).ok()?,
+                Item::Field(ref field) => write(field, out)?,
+                Item::ShortYear(pad, _) => {
+                    write(&format::Item::Numeric(Numeric::YearMod100, pad), out)?;
+                }
                 Item::Fraction(width) => {
-                    write!(out, "{:0width$}", ms % 1000 * 10i64.pow(width as u32) / 1000).ok()?;
+                    write!(out, "{:0width$}", ms * 10i64.pow(width as u32) / 1000).ok()?;
                 }
-                Item::MonthName { full } => out.push_str(name(MONTHS[month as usize - 1], full)),
-                Item::DayName { full } => {
-                    out.push_str(name(DAYS[part("dow")(local) as usize], full));
-                }
-                Item::Meridiem => out.push_str(if ms < DAY_MS / 2 { "AM" } else { "PM" }),
+                Item::Subsecond(unit) => write!(out, "{}", ms * unit).ok()?,
                 Item::Offset { zulu: true, .. } if local == instant => out.push('Z'),
                 Item::Offset { width, .. } => write_offset(local - instant, width, out)?,
                 Item::ZoneName => match zone.abbreviation(instant) {
@@ -201,39 +185,35 @@ impl Pattern {
     /// Missing fields default to those of 1970-01-01 00:00 in `zone`. The whole text must match.
     pub fn parse(&self, text: &str, mut zone: Zone) -> Option<i64> {
         let rest = &mut { text };
-        let (mut year, mut month, mut day, mut day_of_year) = (1970, 1, 1, None);
-        let (mut hour, mut minute, mut second, mut ms, mut afternoon) = (0, 0, 0, 0, false);
+        let mut fields = Parsed::new();
+        let mut is_afternoon = false;
+        let mut ms = 0;
 
         for (i, item) in self.0.iter().enumerate() {
-            match *item {
+            match item {
                 // Like syslog, some formats pad a number with spaces.
-                Item::Literal(' ') if matches!(self.0.get(i + 1), Some(Item::Number(..))) => {
+                Item::Literal(' ') if self.0.get(i + 1).is_some_and(Item::is_number) => {
                     *rest = rest.strip_prefix(' ')?.trim_start_matches(' ');
                 }
-                Item::Literal(c) => *rest = rest.strip_prefix(c)?,
-                Item::Number(of, _) => match of {
-                    Part::Year => {
-                        year = Some(digits(rest, 4)).filter(|d| d.len() == 4)?.parse().ok()?;
-                    }
-                    Part::ShortYear(first) => {
-                        year = first + (number(rest, 0, 99)? - first).rem_euclid(100);
-                    }
-                    Part::Month => month = number(rest, 1, 12)?,
-                    Part::Day => day = number(rest, 1, 31)?,
-                    Part::DayOfYear => day_of_year = Some(number(rest, 1, 366)?),
-                    Part::Hour => hour = number(rest, 0, 23)?,
-                    Part::Hour12 => hour = number(rest, 1, 12)? % 12,
-                    Part::Minute => minute = number(rest, 0, 59)?,
-                    Part::Second => second = number(rest, 0, 59)?,
-                    Part::Derived(_) => return None,
-                },
+                Item::Literal(c) => *rest = rest.strip_prefix(*c)?,
+                // A pattern may have it beside an hour from 0 to 23.
+                Item::Field(field @ format::Item::Fixed(Fixed::UpperAmPm)) => {
+                    let mut half = Parsed::new();
+                    read(field, rest, &mut half)?;
+                    is_afternoon = half.hour_div_12() == Some(1);
+                }
+                Item::Field(field) => read(field, rest, &mut fields)?,
+                Item::ShortYear(pad, first) => {
+                    let mut short = Parsed::new();
+                    read(&format::Item::Numeric(Numeric::YearMod100, *pad), rest, &mut short)?;
+                    let year = first + (short.year_mod_100()? - first).rem_euclid(100);
+                    fields.set_year(year.into()).ok()?;
+                }
                 Item::Fraction(_) => {
                     let fraction = digits(rest, 9);
                     ms = fraction.parse::<i64>().ok()? * 1000 / 10i64.pow(fraction.len() as u32);
                 }
-                Item::MonthName { .. } => month = name(rest, MONTHS)? as i64 + 1,
-                Item::DayName { .. } => _ = name(rest, DAYS)?,
-                Item::Meridiem => afternoon = name(rest, &["AM", "PM"])? == 1,
+                Item::Subsecond(_) => return None,
                 Item::Offset { .. } | Item::ZoneName => {
                     let in_zone = |c: char| c.is_ascii_alphanumeric() || "+-:/_".contains(c);
                     let (name, after) =
@@ -243,15 +223,48 @@ impl Pattern {
             }
         }
 
-        let date = match day_of_year {
-            Some(n) => Some(midnight(year, 1, 1)? + (n - 1) * DAY_MS)
-                .filter(|t| date_of(t / DAY_MS).0 == year)?,
-            None => midnight(year, month, day)?,
+        let year = fields.year().unwrap_or(1970);
+        let date = match fields.ordinal() {
+            Some(day) => NaiveDate::from_yo_opt(year, day),
+            None => NaiveDate::from_ymd_opt(
+                year,
+                fields.month().unwrap_or(1),
+                fields.day().unwrap_or(1),
+            ),
         };
-        let hour = if afternoon { hour % 12 + 12 } else { hour };
-        zone.to_instant(date + ((hour * 60 + minute) * 60 + second) * 1000 + ms)
-            .filter(|_| rest.is_empty())
+        let half = if is_afternoon { 1 } else { fields.hour_div_12().unwrap_or(0) };
+        let hour = half * 12 + fields.hour_mod_12().unwrap_or(0);
+        let time =
+            date?.and_hms_opt(hour, fields.minute().unwrap_or(0), fields.second().unwrap_or(0))?;
+        if rest.is_empty() { zone.to_instant(time.and_utc().timestamp_millis() + ms) } else { None }
     }
+}
+
+impl Item {
+    fn is_number(&self) -> bool {
+        matches!(self, Item::Field(format::Item::Numeric(..)) | Item::ShortYear(..))
+    }
+}
+
+/// Reads one field. A year has four digits, and a name may have its short or its long form.
+fn read(field: &format::Item<'static>, rest: &mut &str, into: &mut Parsed) -> Option<()> {
+    use format::Item::{Fixed as Name, Numeric as Number};
+    let least_digits = match field {
+        Number(Numeric::Year, _) => 4,
+        Number(..) => 1,
+        _ => 0,
+    };
+    if digits(&mut { *rest }, least_digits).len() < least_digits {
+        return None;
+    }
+
+    let field = match field {
+        Name(Fixed::ShortMonthName) => &Name(Fixed::LongMonthName),
+        Name(Fixed::ShortWeekdayName) => &Name(Fixed::LongWeekdayName),
+        other => other,
+    };
+    *rest = format::parse_and_remainder(into, rest, [field].into_iter()).ok()?;
+    Some(())
 }
 
 fn write_offset(offset_ms: i64, width: usize, out: &mut String) -> Option<()> {
@@ -268,18 +281,4 @@ fn digits<'a>(rest: &mut &'a str, at_most: usize) -> &'a str {
         rest.split_at(rest.bytes().take(at_most).take_while(u8::is_ascii_digit).count());
     *rest = after;
     digits
-}
-
-fn number(rest: &mut &str, min: i64, max: i64) -> Option<i64> {
-    digits(rest, max.ilog10() as usize + 1).parse().ok().filter(|n| (min..=max).contains(n))
-}
-
-/// Reads one of the names or its first three letters, in any case, and returns its index.
-fn name(rest: &mut &str, names: &[&str]) -> Option<usize> {
-    let mut spellings =
-        names.iter().enumerate().flat_map(|(i, n)| [(i, *n), (i, n.get(..3).unwrap_or(n))]);
-    let (index, found) =
-        spellings.find(|(_, n)| rest.get(..n.len()).is_some_and(|r| r.eq_ignore_ascii_case(n)))?;
-    *rest = &rest[found.len()..];
-    Some(index)
 }

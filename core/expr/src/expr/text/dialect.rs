@@ -109,6 +109,7 @@ macro_rules! shared {
             supports_select_wildcard_rename
             supports_select_wildcard_replace
             supports_settings
+            supports_string_escape_constant
             supports_struct_literal
             supports_try_convert
             supports_values_as_table_factor

@@ -18,7 +18,7 @@ pub use convert::{ExprConverter, ParsedExpr, like_pattern, type_of};
 pub use depth::TOKENS_MAX;
 pub use dialect::{Sql, grammar};
 pub use source::SourceText;
-pub use tokens::valid_tokens;
+pub use tokens::{significant_tokens, valid_tokens};
 
 use super::{DEPTH_MAX, Expr};
 use sqlparser::ast;

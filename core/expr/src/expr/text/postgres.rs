@@ -4,7 +4,7 @@ use sqlparser::ast::{BinaryOperator, Expr, UnaryOperator};
 use sqlparser::dialect::{Dialect, PostgreSqlDialect, Precedence};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
-use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 type Parsed = Result<Expr, ParserError>;
 
@@ -47,8 +47,8 @@ pub(super) fn infix(p: &mut Parser<'_>, left: &Expr) -> Option<Parsed> {
     }))
 }
 
-/// Removes the schemas `public` and `pg_catalog`, and the hint MATERIALIZED of a WITH query. A `?`
-/// that is left after the parameters is an operator.
+/// Removes the schemas `public` and `pg_catalog`, the hint MATERIALIZED of a WITH query, and the
+/// `OPERATOR(...)` around a symbol. A `?` that is no placeholder is an operator.
 pub(super) fn simplify(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     let is =
         |t: &TokenWithSpan, word: Keyword| matches!(&t.token, Token::Word(w) if w.keyword == word);
@@ -68,6 +68,12 @@ pub(super) fn simplify(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
                 let words = 1 + usize::from(is(word, Keyword::NOT));
                 out.truncate(out.len() - words);
             }
+            ([.., word, TokenWithSpan { token: Token::LParen, .. }, symbol], Token::RParen)
+                if is(word, Keyword::OPERATOR) && !matches!(symbol.token, Token::Word(_)) =>
+            {
+                next = symbol.clone();
+                out.truncate(out.len() - 3);
+            }
             (_, Token::Placeholder(text)) if text == "?" => next.token = Token::Question,
             _ => {}
         }
@@ -86,13 +92,6 @@ fn joined(first: &Token, second: &Token) -> Option<Token> {
     match (first, second) {
         (Token::Question, Token::Pipe) => Some(Token::QuestionPipe),
         (Token::Question, Token::Ampersand) => Some(Token::QuestionAnd),
-        (Token::Word(prefix), Token::SingleQuotedString(text))
-            if prefix.quote_style.is_none() && prefix.value.eq_ignore_ascii_case("e") =>
-        {
-            let written = format!("E'{}'", text.replace('\'', "''"));
-            let tokens = Tokenizer::new(&PostgreSqlDialect {}, &written).tokenize().ok()?;
-            <[Token; 1]>::try_from(tokens).ok().map(|[token]| token)
-        }
         _ => None,
     }
 }

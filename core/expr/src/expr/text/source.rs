@@ -1,11 +1,12 @@
 //! Adds the line, the column and an excerpt of the SQL text to errors, and finds the start position
 //! of any expression.
 
-use super::{DEPTH_MAX, tokenize};
+use super::{DEPTH_MAX, significant_tokens};
 use crate::sql::Position;
 use sqlparser::ast::{self, Expr as E};
 use sqlparser::parser::ParserError;
-use sqlparser::tokenizer::{Location, Token};
+use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
+use std::cell::OnceCell;
 use wellhead_base::{Error, SqlState};
 
 #[derive(Clone, Copy)]
@@ -63,14 +64,21 @@ impl SourceText<'_> {
     /// then steps back over the keywords before it. sqlparser's own span omits those keywords, and
     /// recurses over a tree that may be thousands of levels deep.
     pub fn start(&self, e: &ast::Expr) -> Option<Location> {
+        self.start_among(e, &OnceCell::new())
+    }
+
+    /// Like [`Self::start`], for many expressions of one text. `tokens` keeps that text's tokens.
+    pub fn start_among(
+        &self,
+        e: &ast::Expr,
+        tokens: &OnceCell<Vec<TokenWithSpan>>,
+    ) -> Option<Location> {
         let mut before = Vec::new();
         let first = first(e, &mut before)?;
         if before.is_empty() {
             return Some(first);
         }
-        let tokens = tokenize(self.0).ok()?;
-        let tokens: Vec<_> =
-            tokens.into_iter().filter(|t| !matches!(t.token, Token::Whitespace(_))).collect();
+        let tokens = tokens.get_or_init(|| significant_tokens(self.0));
         let mut at = tokens.partition_point(|t| t.span.start < first);
         for words in before.into_iter().rev() {
             let is = |t: &Token| {

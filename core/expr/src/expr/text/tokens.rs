@@ -13,6 +13,14 @@ pub fn valid_tokens(text: &str) -> (Vec<TokenWithSpan>, Result<(), TokenizerErro
     if has_lone_return { scan(&without_line_comments(text)) } else { scan(text) }
 }
 
+/// The valid tokens without whitespace and comments.
+#[doc(hidden)]
+pub fn significant_tokens(text: &str) -> Vec<TokenWithSpan> {
+    let (mut tokens, _) = valid_tokens(text);
+    tokens.retain(|t| !matches!(t.token, Token::Whitespace(_)));
+    tokens
+}
+
 fn scan(text: &str) -> (Vec<TokenWithSpan>, Result<(), TokenizerError>) {
     let mut tokens = Vec::new();
     let outcome = Tokenizer::new(&Sql, text).tokenize_with_location_into_buf(&mut tokens);

@@ -7,7 +7,7 @@ use super::{Compiled, Compiler, parse_backfill, parse_max_ahead, take};
 use crate::catalog::{Job, Object};
 use crate::server::dead_letters::attach_topic;
 use wellhead_base::{Error, Result};
-use wellhead_session::identity::is_same_definition;
+use wellhead_sql::parse::is_same_definition;
 use wellhead_sql::parse::parse_stored;
 use wellhead_sql::syntax::{CreateQuery, Statement};
 

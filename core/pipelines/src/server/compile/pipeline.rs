@@ -9,11 +9,11 @@ use crate::catalog::{Job, Member, Object, Pipeline};
 use crate::server::{dead_letters, drops, shadowing};
 use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::{Error, Result, SqlState};
+use wellhead_expr::expr::Scalar;
 use wellhead_sql::syntax::{CreatePipeline, Parsed, Statement};
-use wellhead_streams::plan::{Plan, Source};
-use wellhead_streams::sql::Options;
-use wellhead_streams::{Scalar, TableColumns};
-use wellhead_streams_sql::{OptimizerVersion, execute_after, inputs, reads};
+use wellhead_streams_engine::evolve::table_columns::TableColumns;
+use wellhead_streams_plan::{Plan, Source};
+use wellhead_streams_sql::{OptimizerVersion, Options, execute_after, inputs, reads};
 
 impl Compiler<'_> {
     pub(super) fn pipeline(mut self, statement: &CreatePipeline) -> Result<Compiled> {
@@ -159,8 +159,9 @@ impl Compiler<'_> {
     }
 
     fn check_members(&self, new: &Object) -> Result<()> {
-        let (before, mut topics) = (self.session.sql_catalog(), BTreeSet::new());
+        let mut topics = BTreeSet::new();
         for member in new.members().iter().map(|member| new.member_object(member)) {
+            let before = self.session.sql_catalog(&member.name);
             let was = before.find(&member.name).ok().and_then(|(entry, ..)| entry.source.as_ref());
             shadowing::check_new(self.session, &member)?;
             self.check_replacement(&member, was.zip(self.source_of(&member.name).as_ref()))?;

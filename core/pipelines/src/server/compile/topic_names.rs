@@ -4,9 +4,9 @@ use crate::server::session::Session;
 use wellhead_base::ids::topic_name_valid;
 use wellhead_base::{Error, Result, SqlState};
 use wellhead_broker::extension::is_internal;
+use wellhead_expr::expr::Scalar;
 use wellhead_sql::syntax::option;
-use wellhead_streams::Scalar;
-use wellhead_streams::sql::Options;
+use wellhead_streams_sql::Options;
 
 /// The most characters of a name that its topic repeats.
 const STEM_CHARS_MAX: usize = 64;

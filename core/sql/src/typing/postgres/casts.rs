@@ -6,6 +6,7 @@ use super::time::{self, is_timestamp, micros, of_micros};
 use super::types::{Modifier, WHOLE_NUMERIC};
 use super::{Target, each, evaluate, kernel, list_of, null, type_name};
 use crate::Postgres;
+use crate::system::types::{SystemType, pg_type};
 use SqlType::{
     Bool, Bytes, Date, Float, Int, Integer, Json, List, Null, PgInterval, PgUuid, SmallInt, Time,
 };
@@ -49,7 +50,7 @@ impl Postgres {
 
     fn convert_to(&self, value: Typed, target: &Target, is_assignment: bool) -> Result<Typed> {
         let (to, modifier) = (&target.ty, target.modifier);
-        if let (List(of), false) = (to, modifier == Modifier::None) {
+        if let (List(of), false) = (to, matches!(modifier, Modifier::None | Modifier::Named(_))) {
             let is_array = matches!(value.ty, List(_));
             let list = if is_array { value } else { self.convert(value, &list_of(TEXT))? };
             let element = Target { ty: (**of).clone(), modifier };
@@ -70,6 +71,9 @@ impl Postgres {
         let unit = |digits: u32| lit(10i64.pow(6 - digits));
         Ok(match modifier {
             Modifier::None | Modifier::AnyScale => Typed::new(expr, ty),
+            Modifier::Named(_) => {
+                Typed::new(expr, ty).with_system_type(Some(SystemType::Plain(pg_type(target))))
+            }
             Modifier::Length(n) if is_assignment => kernel("_pg_varchar", [expr, lit(n)], ty),
             Modifier::Length(n) => kernel("left", [expr, lit(n)], ty),
             Modifier::Precision(digits) if ty == Time => {

@@ -138,6 +138,24 @@ impl Postgres {
         physical::call(function, decimals::comparable(values)?)
     }
 
+    /// Whether a row is among others. Each field has its value, and then those of the other rows.
+    /// None unless those are constants.
+    pub fn rows_in(&self, fields: &[Vec<Typed>]) -> Result<Option<Typed>> {
+        let mut others = fields.iter().flat_map(|field| &field[1..]);
+        if !others.all(|value| physical::is_constant(&value.expr)) {
+            return Ok(None);
+        }
+
+        let mut args = vec![Expr::Lit(Scalar::Int(fields.len() as i64))];
+        for field in fields {
+            match self.call("in", field.clone())?.expr {
+                Expr::Call { name, args: operands } if name == "in" => args.extend(operands),
+                _ => return Ok(None),
+            }
+        }
+        Ok(Some(Typed::new(call("_rows_in", args), SqlType::Bool)))
+    }
+
     /// A time in the type of event times, if it evidently has whole milliseconds.
     fn in_millis(&self, (written, aligned): (Typed, &Typed)) -> Option<Typed> {
         match written.ty {

@@ -68,7 +68,7 @@ fn mismatch(value: &Typed, wanted: &str) -> Error {
 
 /// The value of a constant. Inside, None is null.
 #[allow(clippy::option_option)]
-fn evaluate(e: &Expr) -> Option<Option<Scalar>> {
+pub(crate) fn evaluate(e: &Expr) -> Option<Option<Scalar>> {
     if !physical::is_constant(e) {
         return None;
     }

@@ -2,6 +2,7 @@
 
 use super::super::{Typed, literal};
 use super::list_of;
+use crate::system::types::Base;
 use sqlparser::ast::{self, ArrayElemTypeDef};
 use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Decimal;
@@ -31,6 +32,8 @@ pub enum Modifier {
     /// The digits of a fraction of a second.
     Precision(u32),
     AnyScale,
+    /// A type of the catalog, such as `oid`, whose values are those of its [`SqlType`].
+    Named(Base),
 }
 
 impl From<SqlType> for Target {
@@ -68,6 +71,9 @@ impl Target {
             ["varchar"] | ["character" | "char", "varying"] => {
                 (SqlType::String, size.map_or(Modifier::None, |n| Modifier::Length(n.into())))
             }
+            ["oid"] => (SqlType::Int, Modifier::Named(Base::Oid)),
+            ["name"] => (SqlType::String, Modifier::Named(Base::Name)),
+            ["\"char\""] => (SqlType::String, Modifier::Named(Base::Char)),
             ["uuid"] => (SqlType::PgUuid, Modifier::None),
             ["timestamp"] | ["timestamp", "without", "time", "zone"] => {
                 (SqlType::PgTimestamp, precision)

@@ -1,10 +1,9 @@
 //! The rows of the catalog's relations. Each has the varying columns of its entry in `RELATIONS`.
 
-use super::TableKind;
-use super::objects::{Constraint, Objects, SCHEMAS, TableObject};
-use super::syntax::array_text;
-use crate::types::{Base, DEFINITIONS, PgType};
-use wellhead_base::Result;
+use super::names::array_text;
+use super::objects::{Constraint, SCHEMAS, TableObject};
+use super::types::{Base, PgType, all_types, pg_type, type_name};
+use super::{System, TableKind};
 
 /// Values in their text form.
 pub type Rows = Vec<Vec<Option<String>>>;
@@ -21,31 +20,31 @@ macro_rules! row {
     ($($value:expr $(=> $optional:tt)?),*) => { vec![$(row!(@cell $($optional)? $value)),*] };
 }
 
-pub fn access_methods(_: &Objects) -> Result<Rows> {
-    Ok(vec![row![HEAP, "heap", 't'], row![BTREE, "btree", 'i']])
+pub fn access_methods(_: &System) -> Rows {
+    vec![row![HEAP, "heap", 't'], row![BTREE, "btree", 'i']]
 }
 
-pub fn collations(_: &Objects) -> Result<Rows> {
-    Ok(vec![row![DEFAULT_COLLATION, "default"], row![C_COLLATION, "C"]])
+pub fn collations(_: &System) -> Rows {
+    vec![row![DEFAULT_COLLATION, "default"], row![C_COLLATION, "C"]]
 }
 
-pub fn databases(objects: &Objects) -> Result<Rows> {
-    Ok(vec![row![objects.context.database()]])
+pub fn databases(system: &System) -> Rows {
+    vec![row![system.database()]]
 }
 
-pub fn roles(objects: &Objects) -> Result<Rows> {
-    Ok(vec![row![objects.context.user()]])
+pub fn roles(system: &System) -> Rows {
+    vec![row![system.user()]]
 }
 
-pub fn schemas(_: &Objects) -> Result<Rows> {
-    Ok(SCHEMAS.iter().map(|(oid, name)| row![oid, name]).collect())
+pub fn schemas(_: &System) -> Rows {
+    SCHEMAS.iter().map(|(oid, name)| row![oid, name]).collect()
 }
 
-pub fn tablespaces(_: &Objects) -> Result<Rows> {
-    Ok(vec![row!["pg_default"]])
+pub fn tablespaces(_: &System) -> Rows {
+    vec![row!["pg_default"]]
 }
 
-pub fn types(_: &Objects) -> Result<Rows> {
+pub fn types(_: &System) -> Rows {
     let row = |ty: PgType| {
         let definition = ty.base.definition();
         let (category, separator) = match ty.base {
@@ -70,14 +69,14 @@ pub fn types(_: &Objects) -> Result<Rows> {
         let start = row![ty.oid(), type_name(ty), ty.bytes(), category, element, array];
         [start, functions.to_vec(), row![collation(ty)]].concat()
     };
-    Ok(all_types().map(row).collect())
+    all_types().map(row).collect()
 }
 
-pub fn classes(objects: &Objects) -> Result<Rows> {
+pub fn classes(system: &System) -> Rows {
     let mut rows = Vec::new();
-    for TableObject { oid, table, key, checks } in objects.tables()? {
+    for TableObject { oid, table, key, checks } in &system.tables {
         let (kind, method, identity) = match table.kind {
-            TableKind::Table => ('r', HEAP, 'd'),
+            TableKind::Table | TableKind::Stream | TableKind::Topic => ('r', HEAP, 'd'),
             TableKind::View => ('v', 0, 'n'),
             TableKind::MaterializedView => ('m', HEAP, 'd'),
         };
@@ -87,10 +86,10 @@ pub fn classes(objects: &Objects) -> Result<Rows> {
             rows.push(row![oid, name, BTREE, false, 'i', columns.len(), 0, 'n']);
         }
     }
-    Ok(rows)
+    rows
 }
 
-pub fn attributes(objects: &Objects) -> Result<Rows> {
+pub fn attributes(system: &System) -> Rows {
     let row = |oid: u32, name: &str, ty: PgType, number: i32, flags: [bool; 2]| {
         let storage = if ty.bytes() < 0 { 'x' } else { 'p' };
         let start = row![oid, name, ty.oid(), ty.bytes(), number, u8::from(ty.is_array)];
@@ -98,33 +97,33 @@ pub fn attributes(objects: &Objects) -> Result<Rows> {
     };
 
     let mut rows = Vec::new();
-    for TableObject { oid, table, key, .. } in objects.tables()? {
+    for TableObject { oid, table, key, .. } in &system.tables {
         for (column, number) in table.columns.iter().zip(1..) {
             let flags = [!column.is_nullable, column.default.is_some()];
-            rows.push(row(*oid, &column.name, column.ty, number, flags));
+            rows.push(row(*oid, &column.name, pg_type(&column.target), number, flags));
         }
         let Some(key) = key else { continue };
         for (position, number) in key.columns.iter().zip(1..) {
             let column = &table.columns[position - 1];
-            rows.push(row(key.oid, &column.name, column.ty, number, [false; 2]));
+            rows.push(row(key.oid, &column.name, pg_type(&column.target), number, [false; 2]));
         }
     }
-    Ok(rows)
+    rows
 }
 
-pub fn defaults(objects: &Objects) -> Result<Rows> {
+pub fn defaults(system: &System) -> Rows {
     let mut rows = Vec::new();
-    for TableObject { oid, table, .. } in objects.tables()? {
+    for TableObject { oid, table, .. } in &system.tables {
         for (column, number) in table.columns.iter().zip(1..) {
             rows.extend(column.default.as_ref().map(|default| row![oid, number, default]));
         }
     }
-    Ok(rows)
+    rows
 }
 
-pub fn constraints(objects: &Objects) -> Result<Rows> {
+pub fn constraints(system: &System) -> Rows {
     let mut rows = Vec::new();
-    for object in objects.tables()? {
+    for object in &system.tables {
         if let Some(Constraint { oid, name, columns, .. }) = &object.key {
             rows.push(row![oid, name, 'p', object.oid, oid, numbers(columns), None::<u8> => ?]);
         }
@@ -132,52 +131,52 @@ pub fn constraints(objects: &Objects) -> Result<Rows> {
             rows.push(row![oid, name, 'c', object.oid, 0, numbers(columns), body]);
         }
     }
-    Ok(rows)
+    rows
 }
 
-pub fn indexes(objects: &Objects) -> Result<Rows> {
+pub fn indexes(system: &System) -> Rows {
     let row = |(object, key): (&TableObject, &Constraint)| {
         let width = key.columns.len();
         let zeros = numbers(&vec![0; width]);
         row![key.oid, object.oid, width, width, numbers(&key.columns), zeros, zeros]
     };
-    Ok(objects.keys()?.map(row).collect())
+    system.keys().map(row).collect()
 }
 
-pub fn plain_tables(objects: &Objects) -> Result<Rows> {
-    tables_of_kind(objects, TableKind::Table)
+pub fn plain_tables(system: &System) -> Rows {
+    tables_of_kind(system, TableKind::is_table)
 }
 
-pub fn materialized_views(objects: &Objects) -> Result<Rows> {
-    tables_of_kind(objects, TableKind::MaterializedView)
+pub fn materialized_views(system: &System) -> Rows {
+    tables_of_kind(system, |kind| kind == TableKind::MaterializedView)
 }
 
-pub fn views(objects: &Objects) -> Result<Rows> {
-    let views = objects.tables()?.iter().filter(|object| object.table.kind == TableKind::View);
-    Ok(views.map(|view| row![view.table.name, objects.context.user()]).collect())
+pub fn views(system: &System) -> Rows {
+    let views = system.tables.iter().filter(|object| object.table.kind == TableKind::View);
+    views.map(|view| row![view.table.name, system.user()]).collect()
 }
 
-pub fn standard_schemas(objects: &Objects) -> Result<Rows> {
-    let (database, user) = (objects.context.database(), objects.context.user());
-    Ok(SCHEMAS.iter().map(|(_, name)| row![database, name, user]).collect())
+pub fn standard_schemas(system: &System) -> Rows {
+    let (database, user) = (system.database(), system.user());
+    SCHEMAS.iter().map(|(_, name)| row![database, name, user]).collect()
 }
 
 /// Unlike PostgreSQL, this lists materialized views, so that query builders offer them.
-pub fn standard_tables(objects: &Objects) -> Result<Rows> {
+pub fn standard_tables(system: &System) -> Rows {
     let row = |TableObject { table, .. }: &TableObject| {
-        let is_table = table.kind == TableKind::Table;
+        let is_table = table.kind.is_table();
         let kind = if is_table { "BASE TABLE" } else { "VIEW" };
-        row![objects.context.database(), table.name, kind, yes_or_no(is_table)]
+        row![system.database(), table.name, kind, yes_or_no(is_table)]
     };
-    Ok(objects.tables()?.iter().map(row).collect())
+    system.tables.iter().map(row).collect()
 }
 
-pub fn standard_columns(objects: &Objects) -> Result<Rows> {
-    let database = objects.context.database();
+pub fn standard_columns(system: &System) -> Rows {
+    let database = system.database();
     let mut rows = Vec::new();
-    for TableObject { table, .. } in objects.tables()? {
+    for TableObject { table, .. } in &system.tables {
         for (column, number) in table.columns.iter().zip(1..) {
-            let ty = column.ty;
+            let ty = pg_type(&column.target);
             let data_type = if ty.is_array { "ARRAY" } else { ty.base.definition().sql_name };
             let mut row = row![database, table.name, column.name, number];
             row.extend(
@@ -188,44 +187,35 @@ pub fn standard_columns(objects: &Objects) -> Result<Rows> {
             rows.push(row);
         }
     }
-    Ok(rows)
+    rows
 }
 
-pub fn standard_constraints(objects: &Objects) -> Result<Rows> {
-    let database = objects.context.database();
+pub fn standard_constraints(system: &System) -> Rows {
+    let database = system.database();
     let mut rows = Vec::new();
-    for TableObject { table, key, checks, .. } in objects.tables()? {
+    for TableObject { table, key, checks, .. } in &system.tables {
         let row = |c: &Constraint, kind: &str| row![database, c.name, database, table.name, kind];
         rows.extend(key.iter().map(|key| row(key, "PRIMARY KEY")));
         rows.extend(checks.iter().map(|check| row(check, "CHECK")));
     }
-    Ok(rows)
+    rows
 }
 
-pub fn standard_key_columns(objects: &Objects) -> Result<Rows> {
-    let database = objects.context.database();
+pub fn standard_key_columns(system: &System) -> Rows {
+    let database = system.database();
     let mut rows = Vec::new();
-    for (TableObject { table, .. }, key) in objects.keys()? {
+    for (TableObject { table, .. }, key) in system.keys() {
         for (column, number) in table.key.iter().zip(1..) {
             rows.push(row![database, key.name, database, table.name, column, number]);
         }
     }
-    Ok(rows)
+    rows
 }
 
-pub fn all_types() -> impl Iterator<Item = PgType> {
-    DEFINITIONS.iter().flat_map(|row| [row.base.into(), PgType::array_of(row.base)])
-}
-
-/// The name in `pg_type`.
-pub fn type_name(ty: PgType) -> String {
-    format!("{}{}", if ty.is_array { "_" } else { "" }, ty.base.definition().name)
-}
-
-fn tables_of_kind(objects: &Objects, kind: TableKind) -> Result<Rows> {
-    let found = objects.tables()?.iter().filter(|object| object.table.kind == kind);
-    let user = objects.context.user();
-    Ok(found.map(|object| row![object.table.name, user, object.key.is_some()]).collect())
+fn tables_of_kind(system: &System, is_kind: fn(TableKind) -> bool) -> Rows {
+    let found = system.tables.iter().filter(|object| is_kind(object.table.kind));
+    let user = system.user();
+    found.map(|object| row![object.table.name, user, object.key.is_some()]).collect()
 }
 
 /// The length in characters and in bytes; a number's precision, radix and scale; and a time's

@@ -1,13 +1,13 @@
 //! Whether a statement repeats a stored one.
 
-use crate::tokens::tokenize;
+use super::parse_stored;
+use crate::syntax::{Query, Statement};
+use crate::with_large_stack;
 use sqlparser::ast::{self, VisitMut, VisitorMut};
 use sqlparser::tokenizer::Token;
 use std::convert::Infallible;
 use std::ops::ControlFlow;
-use wellhead_sql::parse::parse_stored;
-use wellhead_sql::syntax::{Query, Statement};
-use wellhead_sql::with_large_stack;
+use wellhead_expr::expr::text::significant_tokens;
 
 /// Whether two definitions differ only in layout, OR REPLACE and IF NOT EXISTS.
 pub fn is_same_definition(a: &str, b: &str) -> bool {
@@ -41,7 +41,8 @@ fn canonical_query(query: &Query) -> Option<String> {
         Token::Word(word) => word.value.to_lowercase(),
         other => format!("{other:?}"),
     };
-    let words: Vec<_> = tokenize(&query.text).into_iter().map(|t| word(t.token)).collect();
+    let words: Vec<_> =
+        significant_tokens(&query.text).into_iter().map(|t| word(t.token)).collect();
     let tree = with_large_stack(|| {
         let mut tree = (*query.tree).clone();
         let ControlFlow::Continue(()) = tree.visit(&mut LowercaseFunctions);

@@ -1,10 +1,20 @@
-//! The catalog's relations and their columns, and the query that stands for each.
+//! The catalog's relations and their columns.
 
-use super::casts::Type;
-use super::objects::Objects;
+use super::System;
 use super::rows::{self, Rows};
-use super::syntax::{array, literal};
-use wellhead_base::Result;
+use super::types::SystemType;
+
+/// The relations with rows that do not depend on the tables.
+const WITHOUT_TABLES: [&str; 8] = [
+    "pg_am",
+    "pg_collation",
+    "pg_database",
+    "pg_namespace",
+    "pg_roles",
+    "pg_tablespace",
+    "pg_type",
+    "information_schema.schemata",
+];
 
 pub struct Relation {
     /// Only the names in `information_schema` are qualified.
@@ -13,12 +23,12 @@ pub struct Relation {
     /// Each is `name:type`, and ends in `=value` if all rows have that value. `=-` is null.
     columns: &'static str,
     /// Gives the other columns. None if the relation is always empty.
-    rows: Option<fn(&Objects) -> Result<Rows>>,
+    rows: Option<fn(&System) -> Rows>,
 }
 
 pub struct RelationColumn {
     pub name: &'static str,
-    pub ty: Type,
+    pub ty: SystemType,
     pub values: Values,
 }
 
@@ -30,20 +40,17 @@ pub enum Values {
 }
 
 impl Relation {
-    pub fn find(schema: Option<&str>, name: &str) -> Option<&'static Relation> {
-        let wanted = (schema.unwrap_or("pg_catalog"), name);
-        RELATIONS
-            .iter()
-            .find(|r| r.name.split_once('.').unwrap_or(("pg_catalog", r.name)) == wanted)
+    /// The parser has removed the schema `pg_catalog` from the name.
+    pub fn find(name: &str) -> Option<&'static Relation> {
+        RELATIONS.iter().find(|relation| relation.name.eq_ignore_ascii_case(name))
     }
 
-    pub fn is_empty(&self) -> bool {
+    fn is_empty(&self) -> bool {
         self.rows.is_none()
     }
 
-    /// The name of its WITH query.
-    pub fn query_name(&self) -> String {
-        format!("_wellhead_{}", self.name.replace('.', "_"))
+    pub fn lists_tables(&self) -> bool {
+        !self.is_empty() && !WITHOUT_TABLES.contains(&self.name)
     }
 
     pub fn columns(&self) -> impl Iterator<Item = RelationColumn> {
@@ -55,53 +62,23 @@ impl Relation {
                 Some((ty, "-")) => (ty, Values::Null),
                 Some((ty, value)) => (ty, Values::Constant(value)),
             };
-            RelationColumn { name, ty: Type::named(ty).expect("the type exists"), values }
+            RelationColumn { name, ty: SystemType::named(ty).expect("the type exists"), values }
         })
     }
 
-    /// Its WITH query. Each column is one array literal, which the engine plans about ten times
-    /// as fast as VALUES.
-    pub fn definition(&self, objects: &Objects, is_used: impl Fn(&str) -> bool) -> Result<String> {
-        let rows = self.rows.map_or(Ok(Vec::new()), |rows| rows(objects))?;
-        let (mut items, mut arrays, mut names) = (Vec::new(), Vec::new(), Vec::new());
-        let mut varying = 0;
-        for RelationColumn { name, ty, values } in self.columns() {
-            let index = varying;
-            varying += usize::from(values == Values::Varying);
-            // The first array gives the number of rows, also if the query reads no column.
-            let is_needed = items.is_empty() || values == Values::Varying && index == 0;
-            if !is_needed && !is_used(name) {
-                continue;
-            }
-
-            let ty = ty.engine_name();
-            let value = match values {
-                Values::Constant(value) => literal(value),
-                Values::Varying if !rows.is_empty() => {
-                    let element = if ty.ends_with("[]") { "text" } else { &ty };
-                    arrays.push(array(rows.iter().map(|row| row[index].as_ref()), element));
-                    names.push(format!("c{index}"));
-                    format!("c{index}")
-                }
-                _ => "NULL".to_owned(),
-            };
-            items.push(format!("CAST({value} AS {ty}) AS \"{name}\""));
-        }
-        debug_assert!(rows.iter().all(|row| row.len() == varying), "{}", self.name);
-
-        let source = if rows.is_empty() {
-            "WHERE false".to_owned()
-        } else {
-            format!("FROM unnest({}) AS cells ({})", arrays.join(", "), names.join(", "))
-        };
-        Ok(format!("{} AS (SELECT {} {source})", self.query_name(), items.join(", ")))
+    /// Each has the values of the varying columns.
+    pub fn rows(&self, system: &System) -> Rows {
+        let rows = self.rows.map_or_default(|rows| rows(system));
+        let varying = self.columns().filter(|column| column.values == Values::Varying).count();
+        assert!(rows.iter().all(|row| row.len() == varying), "{}", self.name);
+        rows
     }
 }
 
 const fn filled(
     name: &'static str,
     oid: u32,
-    rows: fn(&Objects) -> Result<Rows>,
+    rows: fn(&System) -> Rows,
     columns: &'static str,
 ) -> Relation {
     Relation { name, oid, columns, rows: Some(rows) }
