@@ -537,6 +537,10 @@ enum wh_code {
 // A function that the caller registered has failed.
 #define WH_FLAG_FUNCTION 16
 
+// wh_statement_execute: the result has only bool, int64, float64, utf8, binary and timestamp
+// columns. A date is a timestamp, a nested value is JSON, and the other types are SQL's text.
+#define WH_RESULT_PLAIN 1
+
 // wh_consumer_assign: the list replaces the assignment.
 #define WH_ASSIGN_REPLACE 0
 
@@ -1057,6 +1061,89 @@ int32_t wh_consumer_subscribe_to(uint64_t consumer,
                                  size_t topic_count,
                                  struct wh_error *err);
 
+// Opens a connection, with the properties of a client and of a schema registry. `timeout_ms`
+// limits each request to the cluster.
+//
+// # Safety
+// Pointers are valid for their lengths; `connection` points to a uint64_t; `err` is null or points
+// to a wh_error.
+int32_t wh_connection_new(const struct wh_property *properties_ptr,
+                          size_t property_count,
+                          int32_t timeout_ms,
+                          uint64_t *connection,
+                          struct wh_error *err);
+
+// Checks that the cluster answers.
+//
+// # Safety
+// `err` is null or points to a wh_error.
+int32_t wh_connection_ping(uint64_t connection, struct wh_error *err);
+
+// Parses a script of one or more statements. It sends no request.
+//
+// # Safety
+// `script` is valid for its length; `statement` points to a uint64_t; `err` is null or points to a
+// wh_error.
+int32_t wh_connection_prepare(uint64_t connection,
+                              const uint8_t *script,
+                              size_t script_len,
+                              uint64_t *statement,
+                              struct wh_error *err);
+
+// Interrupts a statement that runs, and closes the handle. Close its statements and results
+// separately.
+//
+// # Safety
+// `err` is null or points to a wh_error.
+int32_t wh_connection_close(uint64_t connection, struct wh_error *err);
+
+// Runs a prepared script. `params` is empty, or a JSON array or object. `flags` is 0 or
+// WH_RESULT_PLAIN. A single query continues while its result is read, and any other script has
+// ended when this returns. The connection's next call first moves the unread rows into memory.
+//
+// # Safety
+// `params` is valid for its length; `result` points to a uint64_t; `err` is null or points to a
+// wh_error.
+int32_t wh_statement_execute(uint64_t statement,
+                             const uint8_t *params,
+                             size_t params_len,
+                             uint32_t flags,
+                             uint64_t *result,
+                             struct wh_error *err);
+
+// Closes the handle. The statement's results stay valid.
+//
+// # Safety
+// `err` is null or points to a wh_error.
+int32_t wh_statement_close(uint64_t statement, struct wh_error *err);
+
+// Waits for the next rows, which are a struct array. The caller releases `array` and `schema`.
+// After the last rows, their `release` is null. The scale of a numeric may differ between batches.
+//
+// # Safety
+// `array` and `schema` point to space for their structs, which is not read; `err` is null or
+// points to a wh_error.
+int32_t wh_result_next(uint64_t result,
+                       struct ArrowArray *array,
+                       struct ArrowSchema *schema,
+                       struct wh_error *err);
+
+// The batch's arena holds the JSON {columns [{name, type}], message, row_count, warnings}. Only the
+// columns are complete before the last rows have been read.
+//
+// # Safety
+// As in wh_consumer_poll.
+int32_t wh_result_summary(uint64_t result,
+                          uint64_t *batch,
+                          struct wh_view *view,
+                          struct wh_error *err);
+
+// Ends a query that still runs, and closes the handle.
+//
+// # Safety
+// `err` is null or points to a wh_error.
+int32_t wh_result_close(uint64_t result, struct wh_error *err);
+
 // Creates a consumer without waiting for a broker. Properties use librdkafka's names. Without
 // group.id it can assign partitions, but cannot subscribe or commit.
 //
@@ -1554,6 +1641,89 @@ int32_t wh_follower_position(uint64_t follower,
 // # Safety
 // `err` is null or points to a wh_error.
 int32_t wh_follower_close(uint64_t follower, struct wh_error *err);
+
+// Opens a connection, with the properties of a client and of a schema registry. `timeout_ms`
+// limits each request to the cluster.
+//
+// # Safety
+// Pointers are valid for their lengths; `connection` points to a uint64_t; `err` is null or points
+// to a wh_error.
+int32_t wh_connection_new(const struct wh_property *properties_ptr,
+                          size_t property_count,
+                          int32_t timeout_ms,
+                          uint64_t *connection,
+                          struct wh_error *err);
+
+// Checks that the cluster answers.
+//
+// # Safety
+// `err` is null or points to a wh_error.
+int32_t wh_connection_ping(uint64_t connection, struct wh_error *err);
+
+// Parses a script of one or more statements. It sends no request.
+//
+// # Safety
+// `script` is valid for its length; `statement` points to a uint64_t; `err` is null or points to a
+// wh_error.
+int32_t wh_connection_prepare(uint64_t connection,
+                              const uint8_t *script,
+                              size_t script_len,
+                              uint64_t *statement,
+                              struct wh_error *err);
+
+// Interrupts a statement that runs, and closes the handle. Close its statements and results
+// separately.
+//
+// # Safety
+// `err` is null or points to a wh_error.
+int32_t wh_connection_close(uint64_t connection, struct wh_error *err);
+
+// Runs a prepared script. `params` is empty, or a JSON array or object. `flags` is 0 or
+// WH_RESULT_PLAIN. A single query continues while its result is read, and any other script has
+// ended when this returns. The connection's next call first moves the unread rows into memory.
+//
+// # Safety
+// `params` is valid for its length; `result` points to a uint64_t; `err` is null or points to a
+// wh_error.
+int32_t wh_statement_execute(uint64_t statement,
+                             const uint8_t *params,
+                             size_t params_len,
+                             uint32_t flags,
+                             uint64_t *result,
+                             struct wh_error *err);
+
+// Closes the handle. The statement's results stay valid.
+//
+// # Safety
+// `err` is null or points to a wh_error.
+int32_t wh_statement_close(uint64_t statement, struct wh_error *err);
+
+// Waits for the next rows, which are a struct array. The caller releases `array` and `schema`.
+// After the last rows, their `release` is null. The scale of a numeric may differ between batches.
+//
+// # Safety
+// `array` and `schema` point to space for their structs, which is not read; `err` is null or
+// points to a wh_error.
+int32_t wh_result_next(uint64_t result,
+                       struct ArrowArray *array,
+                       struct ArrowSchema *schema,
+                       struct wh_error *err);
+
+// The batch's arena holds the JSON {columns [{name, type}], message, row_count, warnings}. Only the
+// columns are complete before the last rows have been read.
+//
+// # Safety
+// As in wh_consumer_poll.
+int32_t wh_result_summary(uint64_t result,
+                          uint64_t *batch,
+                          struct wh_view *view,
+                          struct wh_error *err);
+
+// Ends a query that still runs, and closes the handle.
+//
+// # Safety
+// `err` is null or points to a wh_error.
+int32_t wh_result_close(uint64_t result, struct wh_error *err);
 
 // Returns the view of an existing batch.
 //

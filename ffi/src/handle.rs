@@ -10,8 +10,10 @@
 //! Each call holds a reference to its object, so a concurrent close cannot free it.
 
 use crate::batch::Batch;
+use crate::connection_handle::{Connection, Statement};
 use crate::driver_handle::Driver;
 use crate::json::connection::LazyConnection;
+use crate::result_handle::QueryResult;
 use parking_lot::{Mutex, RwLock};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -35,6 +37,9 @@ pub enum Object {
     Batch(Arc<Batch>),
     Program(Arc<App>),
     Driver(Arc<Driver>),
+    Connection(Arc<Connection>),
+    Statement(Statement),
+    Result(Arc<QueryResult>),
 }
 
 impl Object {
@@ -51,6 +56,9 @@ impl Object {
             Object::Batch(_) => "batch",
             Object::Program(_) => "streams application",
             Object::Driver(_) => "test driver",
+            Object::Connection(_) => "connection",
+            Object::Statement(_) => "statement",
+            Object::Result(_) => "result",
         }
     }
 }
@@ -214,6 +222,9 @@ kinds! {
     batch take_batch Batch Arc<Batch>, "batch";
     program take_program Program Arc<App>, "streams application";
     driver take_driver Driver Arc<Driver>, "test driver";
+    connection take_connection Connection Arc<Connection>, "connection";
+    statement take_statement Statement Statement, "statement";
+    result take_result Result Arc<QueryResult>, "result";
 }
 
 /// How many handles are open; for tests that look for leaks.

@@ -224,6 +224,12 @@ fn event_store() {
 }
 
 #[test]
+fn prepared_statements() {
+    let Some(program) = Program::build("sql.c") else { return };
+    program.holds(&[]);
+}
+
+#[test]
 fn the_header_is_cpp_too() {
     let cpp = std::env::var("CXX").unwrap_or_else(|_| "c++".into());
     if Command::new(&cpp).arg("--version").output().is_err() {

@@ -7,7 +7,7 @@ import (
 	"database/sql/driver"
 	"encoding/json"
 	"fmt"
-	"log/slog"
+	"io"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -27,14 +27,14 @@ type conn struct {
 }
 
 func openConn(properties []cabi.Property) (*conn, error) {
-	handle, e := cabi.AdminNew(properties)
+	handle, e := cabi.ConnectionNew(properties, requestTimeoutMs)
 	if e != nil {
 		return nil, errorOf(e)
 	}
 	c := &conn{handle: handle}
 	c.closeOnce = sync.OnceValue(func() error {
 		c.isClosed.Store(true)
-		return errorOf(cabi.AdminClose(handle))
+		return errorOf(cabi.ConnectionClose(handle))
 	})
 	return c, nil
 }
@@ -46,10 +46,22 @@ func (c *conn) Begin() (driver.Tx, error) {
 	return nil, invalid("there are no transactions: each statement commits by itself")
 }
 
-func (c *conn) Prepare(script string) (driver.Stmt, error) { return statement{c, script}, nil }
+func (c *conn) Prepare(script string) (driver.Stmt, error) {
+	return c.PrepareContext(context.Background(), script)
+}
+
+func (c *conn) PrepareContext(ctx context.Context, script string) (driver.Stmt, error) {
+	prepare := func() (uint64, *cabi.Error) { return cabi.ConnectionPrepare(c.handle, script) }
+	handle, err := call(ctx, c, prepare, cabi.StatementClose)
+	if err != nil {
+		return nil, err
+	}
+	return statement{c, handle}, nil
+}
 
 func (c *conn) Ping(ctx context.Context) error {
-	_, err := c.call(ctx, "describe_cluster", nil)
+	ping := func() (any, *cabi.Error) { return nil, cabi.ConnectionPing(c.handle) }
+	_, err := call(ctx, c, ping, nil)
 	return err
 }
 
@@ -62,71 +74,41 @@ func (c *conn) CheckNamedValue(arg *driver.NamedValue) error {
 	return nil
 }
 
-func (c *conn) ExecContext(ctx context.Context, script string,
-	args []driver.NamedValue) (driver.Result, error) {
-	executed, err := c.execute(ctx, script, args)
-	if err != nil {
-		return nil, err
-	}
-	return driver.RowsAffected(executed.RowCount), nil
-}
-
-func (c *conn) QueryContext(ctx context.Context, script string,
-	args []driver.NamedValue) (driver.Rows, error) {
-	executed, err := c.execute(ctx, script, args)
-	if err != nil {
-		return nil, err
-	}
-	return rowsOf(executed)
-}
-
-func (c *conn) execute(ctx context.Context, script string,
-	args []driver.NamedValue) (*response, error) {
-	params, err := encodeArgs(args)
-	if err != nil {
-		return nil, invalid("%v", err)
-	}
-	request, err := json.Marshal(map[string]any{"script": script, "params": params})
-	if err != nil {
-		return nil, invalid("%v", err)
-	}
-	text, err := c.call(ctx, "execute", request)
-	if err != nil {
-		return nil, err
-	}
-
-	var executed response
-	if err := json.Unmarshal(text, &executed); err != nil {
-		return nil, fmt.Errorf("cannot decode the statement's result: %w", err)
-	}
-	for _, warning := range executed.Warnings {
-		slog.WarnContext(ctx, warning, "driver", "wellhead")
-	}
-	return &executed, nil
-}
-
-// call closes the connection if the context ends first, which interrupts the statement.
-func (c *conn) call(ctx context.Context, op string, request []byte) ([]byte, error) {
-	if c.isClosed.Load() {
-		return nil, driver.ErrBadConn
-	}
+// call closes the connection if the context ends first, which interrupts the statement. release,
+// unless it is nil, frees a value that arrives after that.
+func call[T any](ctx context.Context, c *conn, body func() (T, *cabi.Error),
+	release func(T)) (T, error) {
+	var none T
 	if err := ctx.Err(); err != nil {
-		return nil, err
+		return none, err
+	}
+	if c.isClosed.Load() {
+		return none, driver.ErrBadConn
+	}
+	if ctx.Done() == nil {
+		value, e := body()
+		return value, errorOf(e)
 	}
 
-	var text []byte
+	var value T
 	var e *cabi.Error
 	done := make(chan struct{})
 	go func() {
-		defer close(done)
-		text, e = cabi.AdminCall(c.handle, op, request, requestTimeoutMs)
+		value, e = body()
+		select {
+		case done <- struct{}{}:
+		case <-ctx.Done():
+			if e == nil && release != nil {
+				release(value)
+			}
+		}
 	}()
 	select {
 	case <-done:
-		return text, errorOf(e)
+		return value, errorOf(e)
 	case <-ctx.Done():
 		c.Close()
-		return nil, ctx.Err()
+		return none, ctx.Err()
 	}
 }
 
@@ -145,28 +127,76 @@ func encodeArgs(args []driver.NamedValue) (any, error) {
 		}
 	}
 	if hasNames {
-		return sqlparams.EncodeMicros([]any{named})
+		return sqlparams.EncodeForDriver([]any{named})
 	}
-	return sqlparams.EncodeMicros(list)
+	return sqlparams.EncodeForDriver(list)
 }
 
-// statement is only its text: the cluster has no prepared statements.
 type statement struct {
 	conn   *conn
-	script string
+	handle uint64
 }
 
-func (s statement) Close() error  { return nil }
 func (s statement) NumInput() int { return -1 }
+
+func (s statement) Close() error {
+	cabi.StatementClose(s.handle)
+	return nil
+}
 
 func (s statement) ExecContext(ctx context.Context,
 	args []driver.NamedValue) (driver.Result, error) {
-	return s.conn.ExecContext(ctx, s.script, args)
+	result, err := s.execute(ctx, args)
+	if err != nil {
+		return nil, err
+	}
+	defer result.Close()
+
+	// Only a query can still be running.
+	for len(result.columns) > 0 && result.summary.RowCount == nil {
+		if err := result.fetch(); err == io.EOF {
+			break
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	if result.summary.RowCount == nil {
+		return driver.RowsAffected(0), nil
+	}
+	return driver.RowsAffected(*result.summary.RowCount), nil
 }
 
 func (s statement) QueryContext(ctx context.Context,
 	args []driver.NamedValue) (driver.Rows, error) {
-	return s.conn.QueryContext(ctx, s.script, args)
+	result, err := s.execute(ctx, args)
+	if err != nil {
+		return nil, err
+	}
+	result.showMessage()
+	return result, nil
+}
+
+func (s statement) execute(ctx context.Context, args []driver.NamedValue) (*rows, error) {
+	values, err := encodeArgs(args)
+	if err != nil {
+		return nil, invalid("%v", err)
+	}
+	params, err := json.Marshal(values)
+	if err != nil {
+		return nil, invalid("%v", err)
+	}
+
+	execute := func() (uint64, *cabi.Error) { return cabi.StatementExecute(s.handle, params) }
+	handle, err := call(ctx, s.conn, execute, cabi.ResultClose)
+	if err != nil {
+		return nil, err
+	}
+	result := &rows{ctx: ctx, conn: s.conn, handle: handle}
+	if err := result.summarize(); err != nil {
+		result.Close()
+		return nil, err
+	}
+	return result, nil
 }
 
 func (s statement) Exec(values []driver.Value) (driver.Result, error) {

@@ -217,3 +217,60 @@ func TestAContextEndsAStatementThatWaits(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestALargeResultIsReadInParts(t *testing.T) {
+	const count = 60_000
+	ctx := context.Background()
+	db := open(t, t.TempDir(), "CREATE STREAM n (i bigint) WITH (partitions = 1)")
+	numbers := make([]int, count)
+	for i := range numbers {
+		numbers[i] = i
+	}
+	_, err := db.Exec("INSERT INTO n SELECT unnest($1::bigint[])", numbers)
+	must(t, err)
+	one, err := db.Conn(ctx)
+	must(t, err)
+	defer one.Close()
+
+	unread, err := one.QueryContext(ctx, "SELECT i FROM n")
+	must(t, err)
+	must(t, unread.Close())
+
+	all, err := one.QueryContext(ctx, "SELECT i FROM n")
+	must(t, err)
+	var seen, got int
+	for ; all.Next(); seen++ {
+		must(t, all.Scan(&got))
+		if got != seen {
+			t.Fatalf("row %d is %d", seen, got)
+		}
+		if seen == 1 {
+			must(t, one.QueryRowContext(ctx, "SELECT 1").Scan(&got))
+		}
+	}
+	if must(t, all.Err()); seen != count {
+		t.Errorf("got %d rows", seen)
+	}
+}
+
+func TestListsAndChangesReadAsInPostgres(t *testing.T) {
+	db := open(t, t.TempDir(), "CREATE TABLE t (id int PRIMARY KEY, tags text[], days date[])")
+	tags := []sql.NullString{{String: "a", Valid: true}, {}}
+	_, err := db.Exec("INSERT INTO t VALUES (1, $1, '{2024-03-01}'), (2, $2, NULL)", tags,
+		[]string(nil))
+	must(t, err)
+
+	var first, days string
+	var second sql.NullString
+	must(t, db.QueryRow("SELECT tags, days FROM t WHERE id = 1").Scan(&first, &days))
+	must(t, db.QueryRow("SELECT tags FROM t WHERE id = 2").Scan(&second))
+	if first != `["a",null]` || days != `["2024-03-01"]` || second.Valid {
+		t.Errorf("got %s, %s and %v", first, days, second)
+	}
+
+	if err := db.QueryRow("UPDATE t SET tags = NULL").Scan(); !errors.Is(err, sql.ErrNoRows) {
+		t.Errorf("got %v", err)
+	}
+	_, err = db.Prepare("SELEC 1")
+	wantError(t, err, kafka.ErrInvalidArg, "SELEC")
+}

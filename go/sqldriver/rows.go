@@ -3,42 +3,74 @@
 package sqldriver
 
 import (
+	"context"
 	"database/sql/driver"
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"math"
-	"strconv"
 	"strings"
 	"time"
+
+	"github.com/wellhead-io/wellhead/go/internal/cabi"
 )
 
-// response is that of the C ABI's operation "execute".
-type response struct {
+// summary is that of wh_result_summary.
+type summary struct {
 	Message  string
 	Warnings []string
-	RowCount int64 `json:"row_count"`
+	RowCount *int64 `json:"row_count"`
 	Columns  []column
-	Rows     []json.RawMessage
 }
 
 type column struct{ Name, Type string }
 
+// rows reads a result one batch at a time.
 type rows struct {
-	columns   []column
-	remaining []json.RawMessage
+	ctx     context.Context
+	conn    *conn
+	handle  uint64
+	summary summary
+	columns []column
+	batch   []*cabi.Column
+	next    int
 }
 
-// rowsOf gives a statement without rows, such as EXPLAIN, one row with its message.
-func rowsOf(executed *response) (*rows, error) {
-	if len(executed.Columns) > 0 {
-		return &rows{executed.Columns, executed.Rows}, nil
+// summarize also logs the warnings, once.
+func (r *rows) summarize() error {
+	if r.summary.RowCount != nil {
+		return nil
 	}
-	row, err := json.Marshal(map[string]string{"message": executed.Message})
-	return &rows{[]column{{"message", "string"}}, []json.RawMessage{row}}, err
+	text, e := cabi.ResultSummary(r.handle)
+	if e != nil {
+		return errorOf(e)
+	}
+	logged := len(r.summary.Warnings)
+	if err := json.Unmarshal(text, &r.summary); err != nil {
+		return fmt.Errorf("cannot decode the statement's result: %w", err)
+	}
+
+	r.columns = r.summary.Columns
+	for _, warning := range r.summary.Warnings[logged:] {
+		slog.WarnContext(r.ctx, warning, "driver", "wellhead")
+	}
+	return nil
 }
 
-func (r *rows) Close() error { return nil }
+// showMessage gives a statement that neither has rows nor counts them, such as EXPLAIN, one row
+// with its message.
+func (r *rows) showMessage() {
+	if len(r.columns) == 0 && r.summary.RowCount == nil {
+		r.columns = []column{{"message", "string"}}
+		r.batch = []*cabi.Column{{Type: "string", Strings: []string{r.summary.Message}}}
+	}
+}
+
+func (r *rows) Close() error {
+	cabi.ResultClose(r.handle)
+	return nil
+}
 
 func (r *rows) Columns() []string {
 	names := make([]string, len(r.columns))
@@ -54,72 +86,71 @@ func (r *rows) ColumnTypeDatabaseTypeName(index int) string {
 	return strings.ToUpper(strings.TrimSuffix(name, "[us]"))
 }
 
-func (r *rows) Next(values []driver.Value) error {
-	if len(r.remaining) == 0 {
-		return io.EOF
-	}
-	var row map[string]json.RawMessage
-	if err := json.Unmarshal(r.remaining[0], &row); err != nil {
+// fetch replaces the batch, or returns io.EOF.
+func (r *rows) fetch() error {
+	next := func() ([]*cabi.Column, *cabi.Error) { return cabi.ResultNext(r.handle) }
+	batch, err := call(r.ctx, r.conn, next, nil)
+	if err != nil {
 		return err
 	}
-	r.remaining = r.remaining[1:]
+	r.batch, r.next = batch, 0
+	if len(batch) > 0 {
+		return nil
+	}
+	if err := r.summarize(); err != nil {
+		return err
+	}
+	return io.EOF
+}
 
+func (r *rows) Next(values []driver.Value) error {
+	if len(r.batch) == 0 || r.next == r.batch[0].Len() {
+		if err := r.fetch(); err != nil {
+			return err
+		}
+	}
 	for i, c := range r.columns {
-		value, err := decodeValue(c.Type, row[c.Name])
+		value, err := valueAt(c.Type, r.batch[i], r.next)
 		if err != nil {
 			return fmt.Errorf("cannot read the column %s of type %s: %w", c.Name, c.Type, err)
 		}
 		values[i] = value
 	}
+	r.next++
 	return nil
 }
 
-func decodeValue(sqlType string, raw json.RawMessage) (driver.Value, error) {
-	if raw == nil || string(raw) == "null" {
+func valueAt(sqlType string, c *cabi.Column, row int) (driver.Value, error) {
+	switch {
+	case c.Valid != nil && !c.Valid[row]:
 		return nil, nil
-	}
-	switch {
-	case sqlType == "bool":
-		return decode[bool](raw)
+	case c.Type == "bool":
+		return c.Bools[row], nil
+	case c.Type == "bytes":
+		return c.Bytes[row], nil
+	case c.Type == "timestamp":
+		return time.UnixMilli(c.Ints[row]).UTC(), nil
+	case c.Type == "timestamp[us]":
+		return time.UnixMicro(c.Ints[row]).UTC(), nil
 	case sqlType == "int":
-		return decode[int64](raw)
-	case sqlType == "bytes":
-		return decode[[]byte](raw)
-	case sqlType == "timestamp", sqlType == "date":
-		ms, err := decode[int64](raw)
-		return time.UnixMilli(ms).UTC(), err
-	case raw[0] == '[', raw[0] == '{':
-		return []byte(raw), nil
-	case raw[0] != '"':
-		return decodeDuration(raw)
-	}
-
-	text, err := decode[string](raw)
-	switch {
-	case err != nil:
-		return nil, err
-	case sqlType == "timestamp[us]", sqlType == "timestamptz[us]":
-		return time.Parse("2006-01-02T15:04:05.999999", strings.TrimSuffix(text, "Z"))
+		return c.Ints[row], nil
 	case sqlType == "float":
-		return strconv.ParseFloat(text, 64)
-	case sqlType == "json":
-		return []byte(text), nil
+		return c.Floats[row], nil
+	case c.Type == "int":
+		return nanoseconds(float64(c.Ints[row]))
+	case c.Type == "float":
+		return nanoseconds(c.Floats[row])
+	case sqlType == "json", strings.Contains(sqlType, "<"):
+		return []byte(c.Strings[row]), nil
 	}
-	return text, nil
+	return c.Strings[row], nil
 }
 
-// decodeDuration converts milliseconds to the nanoseconds that scan into a time.Duration.
-func decodeDuration(raw json.RawMessage) (int64, error) {
-	ms, err := decode[float64](raw)
+// nanoseconds converts the milliseconds of a duration to what scans into a time.Duration.
+func nanoseconds(ms float64) (int64, error) {
 	whole, fraction := math.Modf(ms)
 	if math.Abs(whole) >= math.MaxInt64/1e6 {
-		return 0, fmt.Errorf("%s ms exceed a time.Duration: cast the interval to a string", raw)
+		return 0, fmt.Errorf("%v ms exceed a time.Duration: cast the interval to a string", ms)
 	}
-	return int64(whole)*1e6 + int64(math.Round(fraction*1e6)), err
-}
-
-func decode[T any](raw json.RawMessage) (T, error) {
-	var value T
-	err := json.Unmarshal(raw, &value)
-	return value, err
+	return int64(whole)*1e6 + int64(math.Round(fraction*1e6)), nil
 }

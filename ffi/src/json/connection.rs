@@ -1,11 +1,11 @@
-//! The operation `execute`, under Go's `database/sql` driver.
+//! The operation `execute`, which runs SQL for a program that reads JSON and not Arrow.
 
 use super::RequestField;
+use crate::result_handle::{columns_of, summary};
 use parking_lot::Mutex;
-use serde_json::json;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
-use wellhead::sql::{Connection, Notice, Output, Parameters};
+use wellhead::sql::{Connection, Output, Parameters};
 use wellhead::streams::expr::{Bound, col};
 use wellhead::streams::logical::SqlType;
 use wellhead::streams::{Chunk, Field, Format, Type};
@@ -47,17 +47,7 @@ impl LazyConnection {
 
 /// Returns JSON text, because a `Value` would round the decimals in nested values.
 fn to_json(output: &Output) -> Result<String> {
-    let fields = output.chunks.first().map_or(&[][..], |chunk| chunk.schema.fields());
-    let columns = fields.iter().zip(&output.types);
-    let columns =
-        columns.map(|(field, ty)| json!({"name": field.name, "type": ty.widened().to_string()}));
-    let head = json!({
-        "message": output.message,
-        "warnings": Notice::lines(&output.warnings),
-        "row_count": output.row_count,
-        "columns": columns.collect::<Vec<_>>(),
-    });
-
+    let head = summary(&columns_of(output), output);
     let mut rows = Vec::new();
     output.chunks.iter().try_for_each(|chunk| append_rows(chunk, &output.types, &mut rows))?;
     rows.pop();

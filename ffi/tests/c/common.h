@@ -15,8 +15,8 @@ enum { FAIL = -196, TRANSPORT = -195, ALL_BROKERS_DOWN = -187, INVALID_ARG = -18
 /* Kinds of handles, for masks. */
 enum { BROKER = 1, PRODUCER = 2, CONSUMER = 4, ADMIN = 8, BATCH = 16, PROGRAM = 32, DRIVER = 64,
        SHARE_CONSUMER = 128, EVENT_STORE = 256, WORKER_POOL = 512, FOLLOWER = 1024,
-       ALL_KINDS = 2047 };
-enum { KINDS = 11 };
+       CONNECTION = 2048, STATEMENT = 4096, RESULT = 8192, ALL_KINDS = 16383 };
+enum { KINDS = 14 };
 
 static int failures; /* of threads as well: __atomic */
 
@@ -101,6 +101,21 @@ static inline uint64_t open_client(int kind, const char *address) {
         OK(wh_event_store_follow(store, NULL, 0, NULL, 60000, &h, &err));
         break;
     }
+    case CONNECTION: OK(wh_connection_new(props, 1, 60000, &h, &err)); break;
+    case STATEMENT: {
+        static uint64_t connection; /* It outlives the statements. */
+        if (connection == 0)
+            connection = open_client(CONNECTION, address);
+        OK(wh_connection_prepare(connection, TEXT("SHOW STREAMS"), &h, &err));
+        break;
+    }
+    case RESULT: {
+        static uint64_t statement; /* It outlives the results. */
+        if (statement == 0)
+            statement = open_client(STATEMENT, address);
+        OK(wh_statement_execute(statement, NULL, 0, 0, &h, &err));
+        break;
+    }
     case PROGRAM: {
         wh_property of_program[] = {{TEXT("bootstrap.servers"), TEXT(address)}, {TEXT("application.id"), TEXT("c-program")}, {TEXT("create.sources"), TEXT("true")}};
         OK(wh_streams_start(TEXT(TABLE_PLAN), of_program, 3, NULL, 0, &h, &err));
@@ -122,6 +137,9 @@ static inline int32_t close_any(int kind, uint64_t h) {
     case ADMIN: return wh_admin_close(h, &err);
     case EVENT_STORE: return wh_event_store_close(h, &err);
     case FOLLOWER: return wh_follower_close(h, &err);
+    case CONNECTION: return wh_connection_close(h, &err);
+    case STATEMENT: return wh_statement_close(h, &err);
+    case RESULT: return wh_result_close(h, &err);
     case PROGRAM: return wh_streams_close(h, 10000, &err);
     case DRIVER: return wh_driver_close(h, &err);
     default: return wh_batch_free(h, &err);

@@ -21,6 +21,8 @@ typedef struct {
     wh_view v;
     wh_key_state state;
     struct ArrowArrayStream s;
+    struct ArrowArray array;
+    struct ArrowSchema schema;
 } outs;
 #define UNTOUCHED ((outs){.b = 77, .n = 77, .low = 77, .high = 77, .a = 77, .c = 77, .result = 77})
 
@@ -131,6 +133,18 @@ static void every_bad_argument(const world *w) {
         BAD(function, INVALID_ARG, NULL, 0, NULL);                                                                                        \
         BAD(function, INVALID_ARG, NULL, 0, (uint64_t *)odd);                                                                             \
     } while (0)
+    const uint64_t connection = w->live[11], statement = w->live[12], result = w->live[13];
+    BAD(wh_connection_new, INVALID_ARG, NULL, 1, 0, &o.b);
+    BAD(wh_connection_new, INVALID_ARG, NULL, 0, 0, NULL);
+    BAD(wh_connection_prepare, INVALID_ARG, connection, bad_text, 2, &o.b);
+    BAD(wh_connection_prepare, INVALID_ARG, connection, TEXT("SELECT 1"), NULL);
+    BAD(wh_statement_execute, INVALID_ARG, statement, TEXT("["), 0, &o.b);
+    BAD(wh_statement_execute, INVALID_ARG, statement, NULL, 0, 2, &o.b);
+    BAD(wh_statement_execute, INVALID_ARG, statement, NULL, 0, 0, NULL);
+    BAD(wh_result_next, INVALID_ARG, result, NULL, &o.schema);
+    BAD(wh_result_next, INVALID_ARG, result, &o.array, (struct ArrowSchema *)odd);
+    BAD(wh_result_summary, INVALID_ARG, result, NULL, &o.v);
+
     OPENS(wh_producer_new);
     OPENS(wh_consumer_new);
     OPENS(wh_admin_new);
@@ -513,7 +527,8 @@ int main(int argc, char **argv) {
                     o.s.release(&o.s);
                 if (o.b != 77 && o.b != 0)
                     CHECK(wh_batch_free(o.b, &err) == 0 || wh_admin_close(o.b, &err) == 0 ||
-                          wh_follower_close(o.b, &err) == 0);
+                          wh_follower_close(o.b, &err) == 0 || wh_statement_close(o.b, &err) == 0 ||
+                          wh_result_close(o.b, &err) == 0);
             }
     for (int k = KINDS - 1; k >= 0; k--) {
         OK(close_any(1 << k, w.live[k]));

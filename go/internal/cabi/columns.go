@@ -10,13 +10,14 @@ import "C"
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"unsafe"
 )
 
 // Column is a column in Go memory. Type, spelled as in a plan, selects the slice that holds the
-// values. Timestamps are milliseconds in Ints, and decimals are in Strings. Row i of a list is
-// Items from Offsets[i] to Offsets[i+1].
+// values. Timestamps are milliseconds in Ints, or microseconds in a "timestamp[us]". Decimals are
+// in Strings. Row i of a list is Items from Offsets[i] to Offsets[i+1].
 type Column struct {
 	Name    string
 	Type    string
@@ -38,7 +39,7 @@ func (c *Column) Len() int {
 	switch {
 	case c.Type == "bool":
 		return len(c.Bools)
-	case c.Type == "int", c.Type == "timestamp":
+	case c.Type == "int", c.Type == "timestamp", c.Type == "timestamp[us]":
 		return len(c.Ints)
 	case c.Type == "float":
 		return len(c.Floats)
@@ -128,6 +129,8 @@ func readColumn(a *C.struct_ArrowArray, s *C.struct_ArrowSchema, from, n int) (*
 			c.Type = "timestamp"
 		}
 		c.Ints = append(make([]int64, 0, n), buffer[int64](a, 1, from, n)...)
+	case strings.HasPrefix(format, "tsu:"):
+		c.Type, c.Ints = "timestamp[us]", slices.Clone(buffer[int64](a, 1, from, n))
 	case format == "g":
 		c.Type, c.Floats = "float", append(make([]float64, 0, n), buffer[float64](a, 1, from, n)...)
 	case strings.HasPrefix(format, "d:"):

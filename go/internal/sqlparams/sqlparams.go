@@ -2,6 +2,8 @@
 package sqlparams
 
 import (
+	"cmp"
+	"database/sql/driver"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -13,14 +15,15 @@ import (
 
 type typed = map[string]any
 
-// encoder cuts times and durations to milliseconds, unless keepsMicros is set.
-type encoder struct{ keepsMicros bool }
+// encoder cuts times and durations to milliseconds, unless isDriver is set.
+type encoder struct{ isDriver bool }
 
 // Encode takes positional values, or one map[string]any of named values.
 func Encode(params []any) (any, error) { return encoder{}.encodeAll(params) }
 
-// EncodeMicros is like Encode, but keeps microseconds, and the offset of a time.
-func EncodeMicros(params []any) (any, error) { return encoder{true}.encodeAll(params) }
+// EncodeForDriver is like Encode, but keeps microseconds and the offset of a time. A nil slice is
+// NULL.
+func EncodeForDriver(params []any) (any, error) { return encoder{true}.encodeAll(params) }
 
 func (e encoder) encodeAll(params []any) (any, error) {
 	if len(params) == 1 {
@@ -46,12 +49,12 @@ func (e encoder) encode(value any) (_ any, err error) {
 	case nil:
 		return nil, nil
 	case time.Time:
-		if e.keepsMicros {
+		if e.isDriver {
 			return typed{"timestamp": v.Format("2006-01-02 15:04:05.000000-07:00:00")}, nil
 		}
 		return typed{"timestamp": strconv.FormatInt(v.UnixMilli(), 10)}, nil
 	case time.Duration:
-		if e.keepsMicros {
+		if e.isDriver {
 			return typed{"interval": fmt.Sprintf("%d microseconds", v.Microseconds())}, nil
 		}
 		return typed{"interval": fmt.Sprintf("%d ms", v.Milliseconds())}, nil
@@ -66,6 +69,15 @@ func (e encoder) encode(value any) (_ any, err error) {
 			return nil, nil
 		}
 		return typed{"bytes": v}, nil
+	case driver.Valuer:
+		if pointer := reflect.ValueOf(v); pointer.Kind() == reflect.Pointer && pointer.IsNil() {
+			return nil, nil
+		}
+		converted, err := v.Value()
+		if err != nil || !driver.IsValue(converted) {
+			return nil, cmp.Or(err, fmt.Errorf("the value of a %T cannot be a %T", v, converted))
+		}
+		return e.encode(converted)
 	}
 	switch v := reflect.ValueOf(value); {
 	case v.Kind() == reflect.Bool:
@@ -84,6 +96,8 @@ func (e encoder) encode(value any) (_ any, err error) {
 		return nil, nil
 	case v.Kind() == reflect.Pointer:
 		return e.encode(v.Elem().Interface())
+	case v.Kind() == reflect.Slice && v.IsNil() && e.isDriver:
+		return nil, nil
 	case v.Kind() == reflect.Slice:
 		list := make([]any, v.Len())
 		for i := range list {
