@@ -97,6 +97,7 @@ impl Coordinator {
     }
 
     pub fn heartbeat(&mut self, cx: &mut Context<'_>, node: i32, report: Report) -> Result<()> {
+        let report = report.completed(self.members.get_mut(&node).map(|m| &mut m.report))?;
         let joined_ms = self.members.get(&node).map_or(cx.now_ms, |member| member.joined_ms);
         self.members.insert(node, Member { report, joined_ms, heartbeat_ms: cx.now_ms });
         let mut records = self.advance_edits();

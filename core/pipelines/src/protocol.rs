@@ -6,6 +6,7 @@ use crate::catalog::{Catalog, Object, Record};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use wellhead_base::Result;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -70,8 +71,67 @@ impl CatalogUpdate {
     }
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Report {
     pub capacity_bytes: u64,
     pub statuses: BTreeMap<ObjectId, Status>,
+    /// Counts the node's reports.
+    pub number: u64,
+    /// It omits the statuses that the report before it has too.
+    pub is_delta: bool,
+}
+
+impl Report {
+    /// What a leader needs who has accepted the report before this one.
+    pub fn after(&self, previous: Option<&Report>) -> Report {
+        let has_no_more = |p: &&Report| p.statuses.keys().all(|id| self.statuses.contains_key(id));
+        let Some(previous) = previous.filter(has_no_more) else { return self.clone() };
+        debug_assert_eq!(previous.number + 1, self.number);
+
+        let changed = self.statuses.iter().filter(|(id, s)| previous.statuses.get(id) != Some(s));
+        let statuses = changed.map(|(id, status)| (*id, status.clone())).collect();
+        Report { statuses, is_delta: true, ..*self }
+    }
+
+    /// Completes a delta with the statuses of the report before it, which it takes.
+    pub fn completed(mut self, previous: Option<&mut Report>) -> Result<Report> {
+        if std::mem::take(&mut self.is_delta) {
+            let previous = previous.filter(|previous| previous.number + 1 == self.number);
+            let previous = previous.ok_or_else(|| try_again("the leader needs a whole report"))?;
+            let changed =
+                std::mem::replace(&mut self.statuses, std::mem::take(&mut previous.statuses));
+            self.statuses.extend(changed);
+        }
+        Ok(self)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn report(number: u64, restarts: &[u32]) -> Report {
+        let id = |at: usize| ObjectId::parse(&format!("{at:016x}")).unwrap();
+        let status = |(at, &restarts)| (id(at), Status { restarts, ..Status::default() });
+        let statuses = restarts.iter().enumerate().map(status).collect();
+        Report { statuses, number, ..Report::default() }
+    }
+
+    #[test]
+    fn a_report_has_only_the_changes_that_its_leader_lacks() {
+        let first = report(1, &[0, 0, 0]);
+        for (restarts, sent) in [(&[0, 0, 0][..], 0), (&[0, 1, 0, 0], 2), (&[0, 0], 2)] {
+            let next = report(2, restarts);
+            let delta = next.after(Some(&first));
+            assert_eq!(delta.statuses.len(), sent);
+            assert_eq!(delta.completed(Some(&mut first.clone())), Ok(next));
+        }
+
+        let delta = report(2, &[0, 0, 1]).after(Some(&first));
+        for known in [None, Some(&mut report(0, &[0, 0, 0]))] {
+            let error = delta.clone().completed(known).unwrap_err();
+            assert!(error.message().contains("needs a whole report"), "{error}");
+        }
+    }
 }

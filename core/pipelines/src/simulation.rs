@@ -234,7 +234,8 @@ impl World {
                 node.jobs.iter().map(|(id, job)| (*id, job.supervisor.status.clone())).collect();
             let (known, catalog, _) = node.known.clone();
             let snapshot = self.on_leader(|leader, cx| {
-                leader.heartbeat(cx, at as i32, Report { capacity_bytes: CAPACITY, statuses })?;
+                let report = Report { capacity_bytes: CAPACITY, statuses, ..Report::default() };
+                leader.heartbeat(cx, at as i32, report)?;
                 Ok(leader.snapshot(now_ms, known, None))
             });
             let delay_ms = if self.fault(20) { self.rng.below(4_000) as i64 } else { 0 };

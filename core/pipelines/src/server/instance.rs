@@ -26,7 +26,7 @@ use wellhead_broker::extension::{CLUSTER, ClientAccess, Identity, Kind, Operatio
 use wellhead_client::Admin;
 use wellhead_formats::topic_schema;
 use wellhead_sinks::{self as sinks, RunningSink};
-use wellhead_streams::run::{App, Config, Confirmation, State, StoredWriter, StoredWriters};
+use wellhead_streams::run::{App, Config, Confirmation, State};
 use wellhead_streams_engine::ops::Functions;
 use wellhead_streams_plan::{NodeOp, Plan};
 
@@ -97,7 +97,7 @@ impl Instance {
                 *shared.confirmation.lock() = confirmation;
 
                 let supervision = Some(resources.supervision.clone());
-                let writers = Some(stored_writers(node.clone(), owner.clone()));
+                let writers = Some(super::writers::for_reader(node.clone(), owner.clone()));
                 let app =
                     App::start_among(&plan, Functions::default(), config, writers, supervision)?;
                 Process::Query(Arc::new(app))
@@ -319,27 +319,6 @@ fn config(
     let max_ahead_ms = object.job.as_ref().and_then(|job| job.max_ahead_ms);
     let timestamp_ahead_ms = max_ahead_ms.unwrap_or(config.timestamp_ahead_ms);
     Ok(Config { timestamp_ahead_ms, state_dir: Some(node.directory_of(object.id)), ..config })
-}
-
-fn stored_writers(node: Arc<Node>, reader: Identity) -> StoredWriters {
-    Arc::new(move || {
-        let catalog = node.cached_catalog();
-        let queries = catalog.jobs().filter(|(o, _)| !o.is_sink());
-        let writers = queries.map(|(object, job)| {
-            let mut writer = StoredWriter::default();
-            // The name appears in the reader's status.
-            let may_describe =
-                |t: &String| node.host.permits(&reader, Operation::Describe, Kind::Topic, t);
-            let is_visible = object.owner.principal() == reader.principal()
-                || job.writes.iter().any(may_describe);
-            let name = if is_visible { &object.name } else { "of another user" };
-            (writer.application, writer.name) = (object.application(), name.to_owned());
-            (writer.reads, writer.writes) = (job.reads.clone(), job.writes.clone());
-            writer.is_paused = object.desired != DesiredState::Running;
-            writer
-        });
-        writers.collect()
-    })
 }
 
 /// Whether the object may have a group and a transactional id. A sink has neither. A query without

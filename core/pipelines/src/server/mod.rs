@@ -59,6 +59,7 @@ mod statements;
 mod unread;
 mod view;
 pub mod volume;
+mod writers;
 
 #[cfg(test)]
 pub use {job::DORMANT, memory::MemoryLimit, node::FULL_DISK};

@@ -4,6 +4,7 @@
 use super::memory::MemoryLimit;
 use super::resources::{NodeResources, QUERY_MEMORY};
 use super::volume::Volume;
+use super::writers::WriterLists;
 use crate::catalog::{Catalog, ObjectId, from_stored, uses_registry};
 use crate::protocol::{NodeRequest, Report, Snapshot, Status, Version, decode, encode, try_again};
 use serde::de::DeserializeOwned;
@@ -39,6 +40,7 @@ pub struct Node {
     /// Requests a heartbeat before the next one is due.
     pub heartbeat: Wakeup,
     pub metadata_changes: AtomicU64,
+    pub writer_lists: Mutex<WriterLists>,
     connections: Connections,
     clock: SystemClock,
     cached: Mutex<(Version, Arc<Catalog>)>,
@@ -78,6 +80,7 @@ impl Node {
             cached: Mutex::default(),
             heartbeat: Wakeup::default(),
             metadata_changes: AtomicU64::default(),
+            writer_lists: Mutex::default(),
             host,
         })
     }

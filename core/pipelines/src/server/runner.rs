@@ -9,9 +9,10 @@
 //! query that exceeds this time or a budget restarts with one record at a time. If that fails too,
 //! it stays `failed` and does no work until it is replaced, resumed or moved, or its node restarts.
 //!
-//! A heartbeat has the states of the node's queries. Its response has the catalog's changes, or the
-//! whole catalog if the leader is new or the node has missed too many. So a sink on a node that
-//! cannot reach the leader learns of PAUSE or DROP only later.
+//! A heartbeat has the states of the node's queries that have changed, or all after a failure. Its
+//! response has the catalog's changes, or the whole catalog if the leader is new or the node has
+//! missed too many. So a sink on a node that cannot reach the leader learns of PAUSE or DROP only
+//! later.
 
 use super::job::JobThread;
 use super::node::{Node, spawn};
@@ -187,6 +188,8 @@ impl Runner {
     fn run(&self) {
         let (node, mut swept) = (&self.node, (Version::default(), 0));
         let mut purposes = PurposeReconciler::default();
+        let mut number = 0;
+        let mut accepted = None;
         // The node's capacity depends on its queries, so a report without them would evict some.
         while !self.is_stopping.load(Ordering::SeqCst) && node.sync(None).is_err() {
             node.heartbeat.wait(HEARTBEAT_RETRY);
@@ -194,14 +197,17 @@ impl Runner {
         while !self.is_stopping.load(Ordering::SeqCst) {
             let awake = self.jobs.lock().values().filter(|job| !job.poll_dormant(node)).count();
             let capacity_bytes = node.capacity_bytes();
-            let report = Report { capacity_bytes, statuses: self.statuses() };
+            number += 1;
+            let report =
+                Report { capacity_bytes, statuses: self.statuses(), number, is_delta: false };
             let losses = report.statuses.iter().map(|(id, s)| (*id, Losses::of(s))).collect();
             let sent_ms = node.now_ms();
-            let Ok(synced) = node.send_heartbeat(report).inspect_err(|e| tracing::debug!("{e}"))
-            else {
+            let sent = node.send_heartbeat(report.after(accepted.take().as_ref()));
+            let Ok(synced) = sent.inspect_err(|e| tracing::debug!("{e}")) else {
                 node.heartbeat.wait(HEARTBEAT_RETRY);
                 continue;
             };
+            accepted = Some(report);
             *self.reported_losses.lock() = losses;
             if node.capacity_bytes() > capacity_bytes.saturating_add(node.query_memory_bytes / 2) {
                 node.heartbeat.set();

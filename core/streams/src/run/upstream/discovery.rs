@@ -10,6 +10,7 @@ use crate::run::port::TopicInfo;
 use crate::run::ranges::Connection;
 use crate::run::topics::{COMMITS_SUFFIX, TopicIds};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use wellhead_base::Result;
 
 /// So many offsets at the end of a commit topic almost always include a commit.
@@ -36,7 +37,7 @@ pub struct WriterGraph {
     sinks: BTreeSet<String>,
     /// The ids of `topics`.
     pub ids: TopicIds,
-    pub stored: Vec<StoredWriter>,
+    pub stored: Arc<[StoredWriter]>,
     /// Each by application.
     outlines: BTreeMap<String, Outline>,
     pub writers: BTreeMap<String, Writer>,
@@ -94,9 +95,8 @@ impl WriterGraph {
         self.outlines.retain(|application, outline| log_id(application) == Some(&outline.log.0));
         let all = topics.keys().filter_map(|topic| topic.strip_suffix(COMMITS_SUFFIX));
         let mut programs: Vec<String> = all.map(str::to_owned).collect();
-        programs.retain(|program| {
-            *program != self.application && self.stored.iter().all(|s| s.application != *program)
-        });
+        let stored: BTreeSet<&String> = self.stored.iter().map(|s| &s.application).collect();
+        programs.retain(|program| *program != self.application && !stored.contains(program));
 
         let mut ends = log_reader::ends(connection, &programs);
         for length in [TAIL_OFFSETS, i64::MAX] {

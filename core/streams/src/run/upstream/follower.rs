@@ -297,7 +297,8 @@ impl Upstream {
         let matters = |query: &&super::StoredWriter| {
             graph.topics.iter().chain(graph.partitions.keys()).any(|t| query.writes.contains(t))
         };
-        !old.iter().filter(matters).eq(graph.stored.iter().filter(matters))
+        !Arc::ptr_eq(&old, &graph.stored)
+            && !old.iter().filter(matters).eq(graph.stored.iter().filter(matters))
     }
 
     fn is_scan_due(&self, now_ms: i64) -> bool {

@@ -46,4 +46,4 @@ pub struct StoredWriter {
 
 /// Lists a cluster's stored queries.
 #[doc(hidden)]
-pub type StoredWriters = Arc<dyn Fn() -> Vec<StoredWriter> + Send + Sync>;
+pub type StoredWriters = Arc<dyn Fn() -> Arc<[StoredWriter]> + Send + Sync>;
