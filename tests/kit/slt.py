@@ -17,7 +17,7 @@ from typing import Any
 
 FOLDER = Path(__file__).resolve().parents[1] / "slt"
 #: Each of them runs after tables.slt.
-FILES = ("queries.slt", "changes.slt", "errors.slt", "types.slt")
+FILES = ("queries.slt", "changes.slt", "errors.slt", "types.slt", "functions.slt")
 
 
 @dataclass(frozen=True)

@@ -41,6 +41,7 @@ sql_states! {
     SubstringError = "22011",
     DivisionByZero = "22012",
     InvalidPrecedingOrFollowingSize = "22013",
+    IntervalFieldOverflow = "22015",
     InvalidRegularExpression = "2201B",
     InvalidArgumentForLogarithm = "2201E",
     InvalidArgumentForPowerFunction = "2201F",

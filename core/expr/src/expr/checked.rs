@@ -171,12 +171,15 @@ impl Check {
 pub fn invalid_text_state(type_name: &str, text: &str) -> SqlState {
     let text = text.trim();
     let is_numeric_time = text.starts_with(|c: char| c.is_ascii_digit())
-        && text.contains(['-', '/', ':'])
+        && text.contains(['-', '/', ':', ' '])
         && text.chars().all(|c| c.is_ascii_digit() || "-/:.+ TZ".contains(c));
 
     match type_name.split([' ', '(', '[']).next().unwrap_or_default() {
         "date" | "time" | "timestamp" | "timestamptz" if is_numeric_time => {
             SqlState::DatetimeFieldOverflow
+        }
+        "interval" if crate::postgres::interval::has_only_large_numbers(text) => {
+            SqlState::IntervalFieldOverflow
         }
         "date" | "time" | "timestamp" | "timestamptz" | "interval" => {
             SqlState::InvalidDatetimeFormat
@@ -187,6 +190,7 @@ pub fn invalid_text_state(type_name: &str, text: &str) -> SqlState {
         "numeric" | "decimal" if text.parse::<f64>().is_ok_and(f64::is_finite) => {
             SqlState::NumericValueOutOfRange
         }
+        "bytea" if text.starts_with("\\x") => SqlState::InvalidParameterValue,
         _ => SqlState::InvalidTextRepresentation,
     }
 }

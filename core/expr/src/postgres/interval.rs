@@ -57,6 +57,12 @@ impl Interval {
             let (date, time) = fields.split_once('t').unwrap_or((fields, ""));
             format!("{} {time}{ago}", date.replace('m', "mon"))
         });
+        // In ISO 8601's alternative format, such as `P0002-10`, a number has no unit after it.
+        let lacks_unit =
+            |part: &str| part.ends_with(|c: char| c.is_ascii_digit()) && !part.contains(':');
+        if spelled.is_some() && unsigned.split('t').any(lacks_unit) {
+            return None;
+        }
         let text = spelled.as_deref().unwrap_or(&text).trim_start_matches('@').trim();
         let (mut rest, sign) = text.strip_suffix(" ago").map_or((text, 1), |rest| (rest, -1));
         // The SQL standard applies a leading sign to all fields, and PostgreSQL only to the first.
@@ -213,6 +219,14 @@ impl Interval {
                 .map(|n| Interval { micros: self.micros / n * n, ..self }),
         }
     }
+}
+
+/// Whether the size of its numbers is all that keeps a text from being an interval.
+pub(crate) fn has_only_large_numbers(text: &str) -> bool {
+    let mut small: Vec<char> =
+        text.chars().map(|c| if c.is_ascii_digit() { '1' } else { c }).collect();
+    small.dedup_by(|a, b| *a == '1' && *b == '1');
+    Interval::parse(&String::from_iter(small)).is_some()
 }
 
 /// Takes the leading characters that match, and the spaces and commas after them.

@@ -225,6 +225,20 @@ impl Json {
         Some(())
     }
 
+    /// `jsonb_insert`, which fails for a key that exists.
+    pub fn insert(&mut self, step: &str, value: Json, is_after: bool) -> Option<()> {
+        let exists = self.child(step).is_some();
+        match self {
+            Json::Array(all) if exists => {
+                let at = index(all.len(), step.parse().ok()?)?;
+                all.insert(at + usize::from(is_after), value);
+                Some(())
+            }
+            _ if exists => None,
+            _ => self.set(step, Some(value), true),
+        }
+    }
+
     pub fn strip_nulls(&mut self) {
         match self {
             Json::Object(all) => all.retain_mut(|(_, value)| {

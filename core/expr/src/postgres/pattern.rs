@@ -124,7 +124,15 @@ pub fn expand(replacement: &str, found: &Captures<'_>, out: &mut String) {
 
 /// Unlike `captures_iter`, it also finds an empty match where the previous one has ended.
 pub fn matches<'t>(regex: &Regex, text: &'t str) -> impl Iterator<Item = Captures<'t>> {
-    let mut from = Some(0);
+    matches_from(regex, text, Some(0))
+}
+
+/// The matches from a byte offset on.
+pub fn matches_from<'t>(
+    regex: &Regex,
+    text: &'t str,
+    mut from: Option<usize>,
+) -> impl Iterator<Item = Captures<'t>> {
     std::iter::from_fn(move || {
         let found = regex.captures_at(text, from?)?;
         let (whole, end) = found.get(0).map(|whole| (whole, whole.end()))?;

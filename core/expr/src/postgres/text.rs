@@ -68,11 +68,26 @@ pub fn parse_array(text: &str) -> Option<Vec<Option<String>>> {
     Some(elements)
 }
 
-/// `\x00ff`, or a text without backslashes.
+/// `\x00ff`, or a text in which a backslash precedes another one or three octal digits.
 pub fn parse_bytes(text: &str) -> Option<Vec<u8>> {
-    match text.strip_prefix("\\x") {
-        Some(digits) => HEXLOWER_PERMISSIVE.decode(digits.replace(' ', "").as_bytes()).ok(),
-        None => (!text.contains('\\')).then(|| text.as_bytes().to_vec()),
+    if let Some(digits) = text.strip_prefix("\\x") {
+        return HEXLOWER_PERMISSIVE.decode(digits.replace(' ', "").as_bytes()).ok();
+    }
+
+    let mut bytes = Vec::new();
+    let mut rest = text.as_bytes();
+    loop {
+        let (byte, length) = match *rest {
+            [] => return Some(bytes),
+            [b'\\', b'\\', ..] => (b'\\', 2),
+            [b'\\', a @ b'0'..=b'3', b @ b'0'..=b'7', c @ b'0'..=b'7', ..] => {
+                ((a - b'0') * 64 + (b - b'0') * 8 + (c - b'0'), 4)
+            }
+            [b'\\', ..] => return None,
+            [byte, ..] => (byte, 1),
+        };
+        bytes.push(byte);
+        rest = &rest[length..];
     }
 }
 
@@ -116,7 +131,7 @@ pub fn format(template: &str, args: &[Option<&str>]) -> Option<String> {
             }
         };
         next += 1;
-        let width: i16 = if options.is_empty() { 0 } else { options.parse().ok()? };
+        let width: i16 = if matches!(options, "" | "-") { 0 } else { options.parse().ok()? };
         let padding =
             " ".repeat(usize::from(width.unsigned_abs()).saturating_sub(value.chars().count()));
         out.extend(if width < 0 { [value, padding] } else { [padding, value] });

@@ -43,10 +43,11 @@ pub fn parse(text: &str) -> Option<(i64, Option<Zone>)> {
     parse_numeric(text).or_else(|| named_month::parse(text))
 }
 
-/// Parses `2024-02-29`, `2024/2/29` or `20240229`, then an optional time of day and zone.
+/// Parses `2024-02-29`, `2024/2/29`, `2024.02.29` or `20240229`, then an optional time of day and
+/// zone.
 fn parse_numeric(text: &str) -> Option<(i64, Option<Zone>)> {
     let (date, rest) = text.split_at(text.find([' ', 'T', 't', 'Z', '+']).unwrap_or(text.len()));
-    let mut fields = date.split(['-', '/']);
+    let mut fields = date.split(['-', '/', '.']);
     let day = match [(); 4].map(|()| fields.next()) {
         [Some(year), Some(month), Some(day), None] if year.len() == 4 => {
             midnight(number(year)?, number(month)?, number(day)?)?
@@ -59,9 +60,19 @@ fn parse_numeric(text: &str) -> Option<(i64, Option<Zone>)> {
 
     let rest = rest.trim_prefix(['T', 't']).trim_start();
     let has_clock = rest.starts_with(|c: char| c.is_ascii_digit());
-    let (clock, zone) = if has_clock { parse_clock(rest)? } else { (0, rest) };
+    let (clock, zone) =
+        if has_clock { parse_clock(rest).or_else(|| parse_basic_clock(rest))? } else { (0, rest) };
     let zone = if zone.is_empty() { None } else { Some(written_zone(zone)?) };
     Some((day + clock, zone))
+}
+
+/// Parses ISO 8601's `093005` or `093005.25`, and returns the text after it too.
+fn parse_basic_clock(text: &str) -> Option<(i64, &str)> {
+    let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
+    let (clock, rest) = text.split_at(end);
+    let digits = clock.split('.').next().filter(|digits| digits.len() == 6)?;
+    let time = parse_span(&format!("{}:{}:{}", &digits[..2], &digits[2..4], &clock[4..]))?;
+    (time <= DAY).then_some((time, rest.trim_start()))
 }
 
 /// The zone in the text of a time, where an offset is east of Greenwich.

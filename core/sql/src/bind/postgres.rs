@@ -70,6 +70,11 @@ impl<'a> Binder<'a> {
             E::BinaryOp { left, op: B::StringConcat, right } => {
                 ("||".into(), vec![self.concatenated(left)?, self.concatenated(right)?])
             }
+            E::BinaryOp { left, op: B::Overlaps, right } => {
+                let (E::Tuple(a), E::Tuple(b)) = (&**left, &**right) else { return Ok(None) };
+                let ([a1, a2], [b1, b2]) = (&a[..], &b[..]) else { return Ok(None) };
+                ("overlaps".into(), self.exprs(&[a1, a2, b1, b2])?)
+            }
             E::BinaryOp { left, op, right } if has_own_rule(op) => {
                 (op.to_string(), self.exprs(&[left, right])?)
             }
@@ -94,16 +99,24 @@ impl<'a> Binder<'a> {
                 args.extend(overlay_for.as_deref().map(|e| self.expr(e)).transpose()?);
                 ("overlay".into(), args)
             }
-            E::SimilarTo { negated, expr, pattern, escape_char: None } => {
-                let args = self.exprs(&[expr, pattern])?;
+            E::SimilarTo { negated, expr, pattern, escape_char } => {
+                let pattern = match escape_char {
+                    Some(escape) => self.with_default_escape(pattern, escape)?,
+                    None => self.expr(pattern)?,
+                };
+                let args = vec![self.expr(expr)?, pattern];
                 let matches = self.call("similar", args)?;
                 return self.negate_if(*negated, matches).map(Some);
             }
-            E::Like { negated: false, any: true, expr, pattern, escape_char: None } => {
-                return self.any_element(expr, "like", pattern).map(Some);
-            }
-            E::ILike { negated: false, any: true, expr, pattern, escape_char: None } => {
-                return self.any_element(expr, "ilike", pattern).map(Some);
+            E::Like { negated, any, expr, pattern, escape_char: None }
+            | E::ILike { negated, any, expr, pattern, escape_char: None }
+                if *any || all_of(pattern).is_some() =>
+            {
+                // All elements match unless any of them does not.
+                let name = if matches!(e, E::Like { .. }) { "like" } else { "ilike" };
+                let list = if *any { pattern } else { all_of(pattern).unwrap_or(pattern) };
+                let found = self.any_element(expr, (name, *negated == *any), list)?;
+                return self.negate_if(!*any, found).map(Some);
             }
             E::Like { negated, any: false, expr, pattern, escape_char: Some(escape) }
             | E::ILike { negated, any: false, expr, pattern, escape_char: Some(escape) }
@@ -126,7 +139,7 @@ impl<'a> Binder<'a> {
             _ => {
                 return Err(Error::sql(
                     SqlState::FeatureNotSupported,
-                    "the escape of LIKE must be a constant character",
+                    "the escape of a pattern must be a constant character",
                 ));
             }
         };
@@ -169,25 +182,37 @@ impl<'a> Binder<'a> {
             (Expr::Lit(Scalar::String(text)), SqlType::String) => Some(text.trim().to_owned()),
             _ => None,
         };
-        let is_plain =
-            written.last_field.is_none() && written.fractional_seconds_precision.is_none();
+        let has_precision =
+            written.leading_precision.or(written.fractional_seconds_precision).is_some();
+        let is_plain = written.last_field.is_none() && !has_precision;
+        let refusal = || {
+            let why = "write the units in the text, as in INTERVAL '1 day 02:30'";
+            Error::sql(SqlState::FeatureNotSupported, why)
+        };
 
         match (text, &written.leading_field) {
+            _ if has_precision => Err(refusal()),
             (Some(text), None) => parse(text),
             (None, None) if placeholder(&written.value).is_some() => {
                 pg.convert(value, &SqlType::PgInterval)
             }
-            // PostgreSQL drops the smaller fields of any other text.
             (Some(text), Some(unit)) if is_plain && text.parse::<i64>().is_ok() => {
                 parse(format!("{text} {unit}"))
+            }
+            (Some(text), Some(first)) => {
+                let last = written.last_field.as_ref().unwrap_or(first);
+                let value = parse(with_last_unit(&text, first, last).ok_or_else(refusal)?)?;
+                // PostgreSQL drops the fields after the last one.
+                match last {
+                    ast::DateTimeField::Second => Ok(value),
+                    _ => self
+                        .call("date_trunc", vec![typing::literal(last.to_string().into()), value]),
+                }
             }
             (None, Some(unit)) if is_plain => {
                 self.call("*", vec![value, parse(format!("1 {unit}"))?])
             }
-            _ => Err(Error::sql(
-                SqlState::FeatureNotSupported,
-                "write the units in the text, as in INTERVAL '1 day 02:30'",
-            )),
+            _ => Err(refusal()),
         }
     }
 
@@ -264,6 +289,37 @@ impl<'a> Binder<'a> {
             Some(_) => postgres::from_engine(column),
             None => postgres::to_engine(column),
         }
+    }
+}
+
+/// The text of `INTERVAL 'text' first TO last` without its fields. None where they change what a
+/// number means, as in `'2:03' MINUTE TO SECOND`.
+fn with_last_unit(
+    text: &str,
+    first: &ast::DateTimeField,
+    last: &ast::DateTimeField,
+) -> Option<String> {
+    use ast::DateTimeField::{Day, Hour, Minute, Month, Second, Year};
+    let is_number = |word: &str| word.parse::<f64>().is_ok();
+    let words: Vec<_> = text.split_whitespace().collect();
+    match (&words[..], first, last) {
+        _ if !matches!(last, Year | Month | Day | Hour | Minute | Second) => None,
+        ([only], ..) if is_number(only) => Some(format!("{only} {last}")),
+        ([days, hours], Day, Hour) if is_number(days) && is_number(hours) => {
+            Some(format!("{days} day {hours} hour"))
+        }
+        ([.., end], ..) if is_number(end) => None,
+        (_, Minute, Second) if text.matches(':').count() == 1 => None,
+        _ => Some(text.to_owned()),
+    }
+}
+
+/// The operand of `LIKE ALL (...)`, which sqlparser takes for a call.
+fn all_of(pattern: &E) -> Option<&E> {
+    let E::Function(call) = pattern else { return None };
+    match crate::syntax::arguments_of(call).ok()?[..] {
+        [list] if function_name(call) == "all" => Some(list),
+        _ => None,
     }
 }
 

@@ -86,9 +86,16 @@ impl Binder<'_> {
             }
             _ => return Ok(None),
         };
+        let columns = alias.iter().flat_map(|alias| &alias.columns);
+        let types =
+            columns.filter_map(|c| Some([c.name.value.clone(), c.data_type.as_ref()?.to_string()]));
+        let types = types.flatten().map(|text| {
+            let text = E::value(ast::Value::SingleQuotedString(text));
+            FunctionArg::Unnamed(FunctionArgExpr::Expr(text))
+        });
         let list = ast::FunctionArgumentList {
             duplicate_treatment: None,
-            args: args.clone(),
+            args: args.iter().cloned().chain(types).collect(),
             clauses: Vec::new(),
         };
         let E::Function(blank) = parse("f()") else { unreachable!("it is a call") };
@@ -98,6 +105,10 @@ impl Binder<'_> {
         if !returns_set(&function) {
             return self.single_value(call, alias.as_ref(), at);
         }
+
+        // Its list has the columns already, also if there is only one.
+        let unnamed = alias.clone().map(|alias| ast::TableAlias { columns: Vec::new(), ..alias });
+        let alias = if returns_records(name) { &unnamed } else { alias };
 
         self.count_relation()?;
         let mut input =
@@ -213,6 +224,12 @@ pub(super) fn statistic(name: &str) -> Option<String> {
         "covar_pop" => covariance,
         "covar_samp" => format!("{covariance} * count({x}) / nullif(count({x}) - 1, 0)"),
         "corr" => format!("CASE WHEN {var_x} > 0 AND {var_y} > 0 THEN {corr} END"),
+        "regr_count" => format!("count({x})"),
+        "regr_avgx" => format!("avg({x})"),
+        "regr_avgy" => format!("avg({y})"),
+        "regr_sxx" => format!("{var_x} * count({x})"),
+        "regr_syy" => format!("{var_y} * count({x})"),
+        "regr_sxy" => format!("{covariance} * count({x})"),
         "regr_slope" => slope,
         "regr_intercept" => format!("avg({y}) - avg({x}) * {slope}"),
         "regr_r2" => format!(
@@ -220,6 +237,12 @@ pub(super) fn statistic(name: &str) -> Option<String> {
         ),
         _ => return None,
     })
+}
+
+/// Whether the function takes the types of its columns from its alias.
+fn returns_records(function: &ast::ObjectName) -> bool {
+    let name = function.to_string().to_ascii_lowercase().replace("jsonb", "json");
+    matches!(name.as_str(), "json_to_record" | "json_to_recordset")
 }
 
 /// `typing::postgres` defines its list under the same name after an underscore.

@@ -57,6 +57,13 @@ impl Binder<'_> {
             self.block().select.filter = Some(self.clause(Clause::Where, Part::Where, filter)?);
         }
         let groups = self.group_window(&select.group_by)?;
+        let has_no_columns =
+            select.projection.is_empty() && select.flavor == ast::SelectFlavor::Standard;
+        if has_no_columns && self.usage.depth == 0 && self.postgres().is_some() {
+            let why = "a result needs a column: write SELECT * or SELECT 1";
+            let position = self.block().select.position;
+            return Err(error(position, why).with_state(SqlState::FeatureNotSupported));
+        }
         self.select_list(&select.projection)?;
         let not_positions = self.group_keys(groups.as_deref())?;
         if let Some(having) = &select.having {

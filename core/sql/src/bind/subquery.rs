@@ -46,7 +46,7 @@ impl Binder<'_> {
                 let operator = if is_all { opposite(operator) } else { operator };
                 match unnested(right) {
                     E::Subquery(query) => (self.any_row(e, left, operator, query)?, is_all),
-                    list => (self.any_element(left, operator, list)?, is_all),
+                    list => (self.any_element(left, (operator, false), list)?, is_all),
                 }
             }
             _ => return self.desugared(e),
@@ -84,7 +84,13 @@ impl Binder<'_> {
         Ok(self.add_subquery(e, SubqueryKind::Any(comparisons), query, SqlType::Bool))
     }
 
-    pub fn any_element(&mut self, left: &E, operator: &str, list: &E) -> Result<Typed> {
+    /// Whether the operator holds for any element, or with `negated` fails for any.
+    pub fn any_element(
+        &mut self,
+        left: &E,
+        (operator, negated): (&str, bool),
+        list: &E,
+    ) -> Result<Typed> {
         const ELEMENT: &str = "_element";
         if operator == "="
             && let Some(found) = self.in_parameter(left, list)?
@@ -117,6 +123,7 @@ impl Binder<'_> {
         let (list, ty) = list_of(list)
             .map_err(|_| Error::invalid_arg("ANY and ALL take a subquery or a list"))?;
         let body = self.call(operator, vec![operand, parameter(ELEMENT, ty.clone()).value])?;
+        let body = self.negate_if(negated, body)?;
         let list = Typed::new(list, SqlType::List(Box::new(ty)));
         self.call("any_match", vec![list, lambda(&[ELEMENT.to_owned()], body)])
     }

@@ -70,7 +70,8 @@ pub fn parser_of_tokens(
         }
     }
     let tokens = unicode::fold_escapes(tokens)
-        .map_err(|at| source.error(at, "a backslash in U& quotes needs four hex digits"))?;
+        .map_err(|at| source.error(at, "a backslash in U& quotes needs four hex digits"))
+        .map_err(|e| e.with_state(wellhead_base::SqlState::SyntaxError))?;
     let tokens = if is_postgres { postgres::simplify(tokens) } else { tokens };
     let tokens = sugar::desugar(nested_type::fold_casts(tokens), is_postgres);
     Ok(Parser::new(grammar(is_postgres))

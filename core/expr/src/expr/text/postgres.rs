@@ -74,6 +74,16 @@ pub(super) fn simplify(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
                 next = symbol.clone();
                 out.truncate(out.len() - 3);
             }
+            // sqlparser would drop the precision of `interval(0) 'text'`, which a cast keeps.
+            ([.., word, open, _, close], Token::SingleQuotedString(_))
+                if is(word, Keyword::INTERVAL)
+                    && (&open.token, &close.token) == (&Token::LParen, &Token::RParen) =>
+            {
+                let cast = TokenWithSpan::new(Token::DoubleColon, next.span);
+                let at = out.len() - 4;
+                out.splice(at..at, [next, cast]);
+                continue;
+            }
             (_, Token::Placeholder(text)) if text == "?" => next.token = Token::Question,
             _ => {}
         }

@@ -5,7 +5,7 @@ use super::super::{Typed, literal, physical};
 use super::coercion::is_untyped;
 use super::functions::Definition;
 use super::functions::Parameter::{Any, Array, Int, Text};
-use super::{constant_int, each, kernel, list_of, mismatch, null};
+use super::{constant_int, each, evaluate, kernel, list_of, mismatch, null};
 use crate::Postgres;
 use crate::plan::{arguments, is_volatile};
 use arrow_array::Array as _;
@@ -35,6 +35,25 @@ pub(super) const DEFINITIONS: &[Definition] = &[
         physical::call("array_prepend", with_element(pg, a)?.into_iter().rev().collect())
     }),
     (&["array_position"], &[Array, Any], |pg, a| position(pg, with_element(pg, a)?)),
+    (&["array_positions"], &[Array, Any], |pg, a| {
+        let [list, value] = pair(with_element(pg, a)?);
+        let length = physical::call("cardinality", vec![list.clone()])?;
+        let all = physical::call("generate_series", vec![int(1), length])?;
+        let differs = each(all.clone(), &|at| {
+            pg.compare("is_distinct", vec![pg.subscript(list.clone(), at)?, value.clone()])
+                .and_then(|differs| physical::call("not", vec![differs]))
+        })?;
+        Ok(Typed::new(with_lambda("array_filter", differs.expr), all.ty))
+    }),
+    (&["array_fill"], &[Any, Array], |pg, a| {
+        let [value, dimensions] = pair(a);
+        if !matches!(arguments(&dimensions.expr, "make_array"), Some([_])) {
+            let why = "the dimensions of array_fill must be written as ARRAY[length]";
+            return Err(Error::sql(SqlState::FeatureNotSupported, why));
+        }
+        let all = pg.call("_generate_series", vec![int(1), pg.subscript(dimensions, int(1))?])?;
+        each(all, &|_| Ok(value.clone()))
+    }),
     (&["array_remove"], &[Array, Any], |pg, a| {
         let [list, value] = pair(with_element(pg, a)?);
         let kept =
@@ -133,6 +152,12 @@ fn contains(pg: &Postgres, args: Vec<Typed>) -> Result<Typed> {
 
 fn join(pg: &Postgres, mut args: Vec<Typed>) -> Result<Typed> {
     args[0] = each(args[0].clone(), &|element| pg.output(element))?;
+    // A null replacement omits the null elements.
+    if args.get(2).is_some_and(|text| !matches!(evaluate(&text.expr), Some(Some(_)))) {
+        let replacement = args.remove(2);
+        let replaced = |element| physical::call("coalesce", vec![element, replacement.clone()]);
+        args[0] = each(args[0].clone(), &replaced)?;
+    }
     physical::call("array_to_string", args)
 }
 

@@ -104,6 +104,9 @@ impl Postgres {
             {
                 Ok(Typed::new(call("make_array", []).cast(to.physical()), list_of((**of).clone())))
             }
+            (List(from), List(of)) if matches!(**from, List(_)) && **of == TEXT => {
+                Err(no_text(&value))
+            }
             (List(_), List(of)) => each(value, &|element| self.convert(element, of)),
             (Float, SqlType::Decimal { .. }) => Ok(Typed::new(
                 call("_pg_float_digits", [value.expr]).cast(to.physical()),
@@ -193,6 +196,7 @@ impl Postgres {
         };
         match evaluate(&probe) {
             Some(None) => {
+                check_supported(&written, to)?;
                 let name = type_name(to);
                 let state = wellhead_expr::expr::invalid_text_state(&name, &written);
                 Err(Error::sql(state, format!("'{written}' is not a valid {name}")))
@@ -264,4 +268,21 @@ fn no_text(value: &Typed) -> Error {
         SqlState::FeatureNotSupported,
         format!("the text of a value of type {ty} is not supported: use to_jsonb"),
     )
+}
+
+/// Refuses the values of PostgreSQL that our types do not have, and names the alternative.
+fn check_supported(written: &str, to: &SqlType) -> Result<()> {
+    let word = written.trim().trim_prefix(['+', '-']).to_ascii_lowercase();
+    let advice = match word.as_str() {
+        "nan" | "inf" | "infinity" if matches!(to, SqlType::Numeric | SqlType::Decimal { .. }) => {
+            "use double precision"
+        }
+        _ if !is_timestamp(to) => return Ok(()),
+        "infinity" => "use null, or a time in the year 1 or 9999",
+        "now" | "today" | "tomorrow" | "yesterday" => "compute it from now() or current_date",
+        _ if word.ends_with(" bc") => "years range from 1 to 9999",
+        _ => return Ok(()),
+    };
+    let why = format!("'{written}' is not supported as a {}: {advice}", type_name(to));
+    Err(Error::sql(SqlState::FeatureNotSupported, why))
 }

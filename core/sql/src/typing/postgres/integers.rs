@@ -26,6 +26,7 @@ const COUNTING: &[&str] = &[
     "length", "char_length", "character_length", "octet_length", "bit_length", "strpos", "ascii",
     "array_length", "array_lower", "array_upper", "array_position", "cardinality",
     "json_array_length", "jsonb_array_length", "num_nulls", "num_nonnulls", "width_bucket",
+    "regexp_count", "regexp_instr", "array_positions", "min_scale",
 ];
 
 impl Typed {
@@ -52,6 +53,7 @@ impl Width {
             }
             "<<" | ">>" => Width { may_overflow: true, ..Width::of_values(args.first()) },
             _ if is_among(&OVERFLOWING) => Width { may_overflow: true, ..Width::of_values(args) },
+            "array_fill" => Width::of_values(args.first()),
             "if" => Width::of_values(args.iter().skip(1)),
             _ if is_among(PRESERVING) => Width::of_values(args),
             _ => Width { ty: Int, may_overflow: false },

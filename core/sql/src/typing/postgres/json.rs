@@ -4,7 +4,7 @@ use super::super::{self as engine, Typed, physical};
 use super::functions::Definition;
 use super::functions::Parameter::{Any, Bool, Int, Json, More, Text, Texts};
 use super::time::is_timestamp;
-use super::{each, kernel, list_of};
+use super::{Target, each, kernel, list_of};
 use crate::Postgres;
 use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::{Expr, call, lit};
@@ -21,8 +21,9 @@ pub(super) const DEFINITIONS: &[Definition] = &[
     (&["#>>"], &[Json, Texts], |pg, a| Ok(as_text(pg.call("#>", a)?))),
     (&["jsonb_extract_path"], &[Json, Text, More], |pg, a| pg.call("#>", with_path(pg, a)?)),
     (&["jsonb_extract_path_text"], &[Json, Text, More], |pg, a| pg.call("#>>", with_path(pg, a)?)),
-    (&["@>"], &[Json, Json], |_, a| physical::call("_pg_json_contains", a)),
+    (&["@>", "jsonb_contains"], &[Json, Json], |_, a| physical::call("_pg_json_contains", a)),
     (&["<@"], &[Any, Any], |pg, a| pg.call("@>", a.into_iter().rev().collect())),
+    (&["jsonb_contained"], &[Json, Json], |pg, a| pg.call("<@", a)),
     (&["?", "jsonb_exists"], &[Json, Text], |pg, mut a| {
         let is_given = physical::call("is_not_null", vec![a[1].clone()])?;
         a = with_path(pg, a)?;
@@ -42,6 +43,15 @@ pub(super) const DEFINITIONS: &[Definition] = &[
         pg.call("jsonb_set", a)
     }),
     (&["jsonb_set"], &[Json, Texts, Json, Bool], |_, a| physical::call("_pg_json_set", a)),
+    (&["jsonb_insert"], &[Json, Texts, Json], |pg, mut a| {
+        a.push(engine::literal(false.into()));
+        pg.call("jsonb_insert", a)
+    }),
+    (&["jsonb_insert"], &[Json, Texts, Json, Bool], |_, a| physical::call("_pg_json_insert", a)),
+    (&["jsonb_object"], &[Texts], |pg, mut a| {
+        physical::call("_pg_json_object", vec![each(a.remove(0), &|text| pg.to_json(text))?])
+    }),
+    (&["jsonb_object"], &[Texts, Texts], |_, a| physical::call("_pg_json_zip", a)),
     (&["jsonb_strip_nulls"], &[Json], |_, a| physical::call("_pg_json_strip_nulls", a)),
     (&["jsonb_pretty"], &[Json], |_, a| physical::call("_pg_json_pretty", a)),
     (&["jsonb_typeof"], &[Json], |_, a| physical::call("_pg_json_typeof", a)),
@@ -73,6 +83,18 @@ pub(super) const DEFINITIONS: &[Definition] = &[
     (&["_jsonb_array_elements"], &[Json], |_, a| physical::call("_pg_json_elements", a)),
     (&["_jsonb_array_elements_text"], &[Json], |_, a| {
         each(physical::call("_pg_json_elements", a)?, &|element| Ok(as_text(element)))
+    }),
+    // The names and types of the columns follow the value.
+    (&["_jsonb_to_record"], &[Json, More], |pg, a| {
+        let row = record(pg, a[0].clone(), &a[1..])?;
+        let has_keys = physical::call("_pg_json_keys", vec![a[0].clone()])?;
+        let is_object = physical::call("is_not_null", vec![has_keys])?;
+        let row = engine::case(vec![(is_object, row)], None)?;
+        Ok(kernel("make_array", [row.expr], list_of(row.ty)))
+    }),
+    (&["_jsonb_to_recordset"], &[Json, More], |pg, a| {
+        let objects = physical::call("_pg_json_objects", vec![a[0].clone()])?;
+        each(objects, &|object| record(pg, object, &a[1..]))
     }),
     (&["_jsonb_each"], &[Json], |pg, a| members(pg, "->", a)),
     (&["_jsonb_each_text"], &[Json], |pg, a| members(pg, "->>", a)),
@@ -106,6 +128,49 @@ fn members(pg: &Postgres, operator: &str, args: Vec<Typed>) -> Result<Typed> {
         let ty = SqlType::Struct(vec![("key".into(), key.ty), ("value".into(), value.ty)]);
         Ok(kernel("named_struct", [lit("key"), key.expr, lit("value"), value.expr], ty))
     })
+}
+
+/// Converts the members of an object to the columns whose names and types alternate in `columns`.
+fn record(pg: &Postgres, object: Typed, columns: &[Typed]) -> Result<Typed> {
+    let mut members = Vec::new();
+    let mut args = Vec::new();
+    for column in columns.chunks(2) {
+        let [Some(name), Some(ty)] = [0, 1].map(|at| column.get(at).and_then(Typed::text)) else {
+            return Err(needs_columns());
+        };
+        let member = pg.call("->", vec![object.clone(), column[0].clone()])?;
+        let value = of_member(pg, member, &Target::parse(ty)?)?;
+        members.push((name.to_owned(), value.ty));
+        args.extend([lit(name), value.expr]);
+    }
+
+    if members.is_empty() {
+        return Err(needs_columns());
+    }
+    Ok(Typed::new(call("named_struct", args), SqlType::Struct(members)))
+}
+
+fn needs_columns() -> Error {
+    let why = "a function that returns records needs their columns, as in AS t (id integer)";
+    Error::sql(SqlState::SyntaxError, why)
+}
+
+/// JSON's null becomes SQL's.
+fn of_member(pg: &Postgres, member: Typed, target: &Target) -> Result<Typed> {
+    let text = as_text(member.clone());
+    let is_given = physical::call("is_not_null", vec![text.clone()])?;
+    let given = engine::case(vec![(is_given, member)], None)?;
+    match &target.ty {
+        SqlType::Json => Ok(given),
+        SqlType::List(of) if !of.physical().is_nested() => {
+            let element = Target { ty: (**of).clone(), modifier: target.modifier };
+            let elements = physical::call("_pg_json_elements", vec![given])?;
+            let value =
+                |json| if **of == JSON { Ok(json) } else { pg.assign(as_text(json), &element) };
+            each(elements, &value)
+        }
+        _ => pg.assign(text, target),
+    }
 }
 
 impl Postgres {

@@ -48,6 +48,10 @@ pub(super) const DEFINITIONS: &[Definition] = &[
         physical::call("nullif", vec![pg.call("quote_nullable", a)?, string("NULL")])
     }),
     (&["string_to_array", "_string_to_table"], &[Text, Text], |_, a| split(a)),
+    (&["string_to_array", "_string_to_table"], &[Text, Text, Text], |pg, mut a| {
+        let null_text = a.remove(2);
+        each(split(a)?, &|part| pg.call("nullif", vec![part, null_text.clone()]))
+    }),
     (&["~", "regexp_like"], &[Text, Text], |_, a| matches(a, "")),
     (&["~*"], &[Text, Text], |_, a| matches(a, "i")),
     (&["!~"], &[Text, Text], |_, a| physical::call("not", vec![matches(a, "")?])),
@@ -68,12 +72,34 @@ pub(super) const DEFINITIONS: &[Definition] = &[
         )
     }),
     (&["regexp_substr"], &[Text, Text], |_, a| physical::call("regexp_substr", translated(a, "")?)),
+    (&["regexp_count"], &[Text, Text, Int, More], |pg, a| {
+        let [text, pattern, start] = search(pg, a, &[1], 1)?;
+        Ok(kernel("_pg_regexp_count", [text, pattern, start], SqlType::Int))
+    }),
+    (&["regexp_substr"], &[Text, Text, Int, More], |pg, a| {
+        let found = call("_pg_regexp_substr", search::<5>(pg, a, &[1, 1, 0], 2)?);
+        Ok(kernel("list_get", [found, lit(0)], TEXT))
+    }),
+    (&["regexp_instr"], &[Text, Text, More], |pg, a| {
+        let [text, pattern, start, nth, end, group] = search(pg, a, &[1, 1, 0, 0], 3)?;
+        Ok(kernel("_pg_regexp_instr", [text, pattern, start, nth, group, end], SqlType::Int))
+    }),
     (&["regexp_split_to_array", "_regexp_split_to_table"], &[Text, Text], |_, a| regexp_split(a)),
     (&["regexp_split_to_array", "_regexp_split_to_table"], &[Text, Text, Text], |_, a| {
         regexp_split(a)
     }),
     (&["regexp_replace"], &[Text, Text, Text], |_, a| replace(a)),
     (&["regexp_replace"], &[Text, Text, Text, Text], |_, a| replace(a)),
+    (&["regexp_replace"], &[Text, Text, Text, Int, More], |pg, mut a| {
+        let replacement = a.remove(2).expr;
+        // With the number of a match, the flag g means nothing.
+        if let Some(flags) = a.get_mut(4) {
+            flags.expr = call("replace", [pg.text(flags.clone())?.expr, lit("g"), lit("")]);
+            flags.ty = TEXT;
+        }
+        let [text, pattern, start, nth] = search(pg, a, &[1, 1], 2)?;
+        Ok(kernel("_pg_regexp_replace_from", [text, pattern, replacement, start, nth], TEXT))
+    }),
     (&["encode"], &[Bytes, Text], |_, a| by_encoding(a, ["hex", "_pg_base64"])),
     (&["decode"], &[Text, Text], |_, mut a| {
         a[0].expr = call("replace", [a[0].expr.clone(), lit("\n"), lit("")]);
@@ -110,6 +136,38 @@ fn translated(mut args: Vec<Typed>, flags: &str) -> Result<Vec<Typed>> {
         ));
     }
     Ok(args)
+}
+
+/// The text, the translated pattern and the integers of a search, of which those that are missing
+/// get their `defaults`. The flags are written after `before_flags` integers.
+fn search<const N: usize>(
+    pg: &Postgres,
+    mut args: Vec<Typed>,
+    defaults: &[i64],
+    before_flags: usize,
+) -> Result<[Expr; N]> {
+    let mut numbers = args.split_off(2);
+    if numbers.len() > before_flags {
+        args.push(pg.coerce(numbers.remove(before_flags), &TEXT)?);
+        check_single_match(&args)?;
+    }
+
+    let mut all = translated(args, "")?;
+    let missing = defaults.iter().skip(numbers.len()).map(|default| int(*default));
+    for number in numbers.into_iter().chain(missing) {
+        all.push(pg.coerce(number, &SqlType::Int)?);
+    }
+    let all: Vec<_> = all.into_iter().map(|value| value.expr).collect();
+    all.try_into().map_err(|_| Error::sql(SqlState::UndefinedFunction, "it has too many arguments"))
+}
+
+/// Takes a text, a pattern and any flags.
+fn check_single_match(args: &[Typed]) -> Result<()> {
+    if args.get(2).and_then(Typed::text).is_some_and(|flags| flags.contains('g')) {
+        let why = "this function has no flag g: use regexp_matches for all matches";
+        return Err(Error::sql(SqlState::InvalidParameterValue, why));
+    }
+    Ok(())
 }
 
 fn matches(args: Vec<Typed>, flags: &str) -> Result<Typed> {

@@ -63,6 +63,17 @@ pub(super) const DEFINITIONS: &[Definition] = &[
     (&["make_timestamptz"], &[Int, Int, Int, Int, Int, Float], |pg, a| {
         pg.convert(make_timestamp(&a), &PgTimestampTz)
     }),
+    (&["make_timestamptz"], &[Int, Int, Int, Int, Int, Float, Text], |pg, mut a| {
+        let zone = a.remove(6);
+        // Unlike AT TIME ZONE, it reads a bare offset as east of Greenwich.
+        if zone.text().is_none_or(|name| name.starts_with(['+', '-'])) {
+            let why = "the zone of make_timestamptz must be a constant name, such as 'Europe/Oslo'";
+            return Err(Error::sql(SqlState::FeatureNotSupported, why));
+        }
+        pg.call("timezone", vec![zone, make_timestamp(&a)])
+    }),
+    (&["isfinite"], &[Instant], |_, a| is_finite(a)),
+    (&["isfinite"], &[Interval], |_, a| is_finite(a)),
     (&["make_interval"], &[Int, Int, Int, Int, Int, Int, Float], |_, a| {
         let sum = |at: usize, unit: i64, rest| {
             call("+", [call("*", [a[at].expr.clone(), lit(unit)]), rest])
@@ -71,6 +82,7 @@ pub(super) const DEFINITIONS: &[Definition] = &[
         let (months, days) = (sum(0, 12, a[1].expr.clone()), sum(2, 7, a[3].expr.clone()));
         Ok(interval(months, days, sum(4, HOUR, sum(5, MINUTE, seconds))))
     }),
+    (&["overlaps"], &[Any, Any, Any, Any], overlaps),
     (&["justify_hours"], &[Interval], |_, a| Ok(justify(a, true, false))),
     (&["justify_days"], &[Interval], |_, a| Ok(justify(a, false, true))),
     (&["justify_interval"], &[Interval], |_, a| Ok(justify(a, true, true))),
@@ -95,6 +107,40 @@ fn unit(written: &Typed) -> Result<&'static str> {
     })
 }
 
+/// A period includes its start, and ends at a time or after an interval. Of a period with one null
+/// bound, only the other bound is known.
+fn overlaps(pg: &Postgres, args: Vec<Typed>) -> Result<Typed> {
+    let both = |name, a: &Typed, b: &Typed| pg.call(name, vec![a.clone(), b.clone()]);
+    let period = |start: &Typed, end: &Typed| {
+        let is_length = end.ty == SqlType::PgInterval;
+        let end = if is_length { both("+", start, end)? } else { end.clone() };
+        let is_reversed = both(">", start, &end)?;
+        let is_whole = pg.call("is_not_null", vec![is_reversed])?;
+        let last = pg.case(vec![(is_whole, both("greatest", start, &end)?)], None)?;
+        Ok::<_, Error>((both("least", start, &end)?, last))
+    };
+    let (a_start, a_end) = period(&args[0], &args[1])?;
+    let (b_start, b_end) = period(&args[2], &args[3])?;
+
+    // A null end leaves the answer open, unless the start is inside the other period.
+    let inside = |start: &Typed, end: &Typed, other_end: &Typed| {
+        let is_open = pg.call("is_null", vec![end.clone()])?;
+        let open = pg.case(vec![(is_open, literal(Scalar::Null))], Some(literal(false.into())))?;
+        both("or", &both("<", start, other_end)?, &open)
+    };
+    let has_ends = both("=", &both("<=", &a_start, &a_end)?, &both("<=", &b_start, &b_end)?)?;
+    let when = vec![
+        (both(">", &a_start, &b_start)?, inside(&a_start, &a_end, &b_end)?),
+        (both("<", &a_start, &b_start)?, inside(&b_start, &b_end, &a_end)?),
+    ];
+    pg.case(when, Some(has_ends))
+}
+
+/// No time is infinite.
+fn is_finite(args: Vec<Typed>) -> Result<Typed> {
+    engine::case(vec![(physical::call("is_not_null", args)?, literal(true.into()))], None)
+}
+
 fn checked_zone(zone: Typed) -> Result<Expr> {
     match zone.text().filter(|name| Zone::parse(name).is_none()) {
         Some(name) => Err(Error::sql(
@@ -107,7 +153,10 @@ fn checked_zone(zone: Typed) -> Result<Expr> {
 
 /// Refuses a constant unit or template for which a kernel has no result.
 fn probe(sample: Expr, why: impl FnOnce() -> String) -> Result<()> {
-    if evaluate(&sample) == Some(None) { Err(Error::invalid_arg(why())) } else { Ok(()) }
+    match evaluate(&sample) {
+        Some(None) => Err(Error::sql(SqlState::FeatureNotSupported, why())),
+        _ => Ok(()),
+    }
 }
 
 fn extract(pg: &Postgres, mut args: Vec<Typed>) -> Result<Typed> {

@@ -4,10 +4,12 @@ use super::super::{Typed, literal};
 use super::list_of;
 use crate::system::types::Base;
 use sqlparser::ast::{self, ArrayElemTypeDef};
+use sqlparser::parser::Parser;
 use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Decimal;
 use wellhead_expr::decimal::DIGITS_MAX;
 use wellhead_expr::expr::Scalar;
+use wellhead_expr::expr::text::grammar;
 use wellhead_expr::logical::SqlType;
 
 /// A `numeric` without a scale where its values cannot have their own: in the builders, in formats
@@ -93,6 +95,12 @@ impl Target {
             _ => (SqlType::from_ast(written)?, Modifier::None),
         };
         Ok(Target { ty, modifier })
+    }
+
+    pub(super) fn parse(text: &str) -> Result<Target> {
+        let parser = Parser::new(grammar(true)).try_with_sql(text);
+        let written = parser.and_then(|mut parser| parser.parse_data_type());
+        Target::of(&written.map_err(|e| Error::sql(SqlState::SyntaxError, e.to_string()))?)
     }
 
     /// Its name in `information_schema`, if that says more than its [`SqlType`].

@@ -52,6 +52,24 @@ pub(super) const TABLE: &[Function] = &[
         Some(r.json(2)?),
         r.bool(3)
     )),
+    // The last argument inserts after an element instead of before it.
+    function!("_pg_json_insert"(Json, Texts, Json, Bool), INVALID, |r| {
+        change(r, |parent, step| parent.insert(step, r.json(2)?, r.bool(3)))
+    }),
+    function!("_pg_json_zip"(Texts, Texts), INVALID, |r| {
+        let (keys, values) = (r.texts(0), r.texts(1));
+        let is_paired = keys.len() == values.len();
+        let member = |(key, value): (Option<&str>, Option<&str>)| {
+            Some((key?.to_owned(), value.map_or(Json::Null, |text| Json::String(text.into()))))
+        };
+        let members = keys.into_iter().zip(values).map(member).collect::<Option<_>>()?;
+        is_paired.then(|| JsonText::from(Json::object(members)))
+    }),
+    function!("_pg_json_objects"(Json), INVALID, |r| {
+        let Json::Array(elements) = r.json(0)? else { return None };
+        let object = |element| matches!(element, Json::Object(_)).then(|| JsonText::from(element));
+        elements.into_iter().map(object).collect::<Option<Vec<_>>>()
+    }),
     function!("_pg_json_strip_nulls"(Json), INVALID, |r| {
         let mut value = r.json(0)?;
         value.strip_nulls();
@@ -84,6 +102,11 @@ fn items(r: Row<'_>) -> Option<Vec<Json>> {
 }
 
 fn set(r: Row<'_>, new: Option<Json>, creates: bool) -> Option<JsonText> {
+    change(r, |parent, step| parent.set(step, new, creates))
+}
+
+/// Applies a change to the parent of a path's last step, if that exists.
+fn change(r: Row<'_>, apply: impl FnOnce(&mut Json, &str) -> Option<()>) -> Option<JsonText> {
     let (mut value, path) = (r.json(0).filter(Json::is_container)?, path(r, 1)?);
     // A step into an array must be a number.
     for at in (0..path.len()).filter(|at| path[*at].parse::<i64>().is_err()) {
@@ -94,7 +117,7 @@ fn set(r: Row<'_>, new: Option<Json>, creates: bool) -> Option<JsonText> {
     if let Some((last, parents)) = path.split_last()
         && let Some(parent) = value.descendant(parents)
     {
-        parent.set(last, new, creates)?;
+        apply(parent, last)?;
     }
     Some(value.into())
 }

@@ -29,6 +29,13 @@ pub(super) const TABLE: &[Function] = &[
     row("_pg_int4", &[], (1, 1), "_pg_int4", |args| within(args, "integer", 32)),
     row(CHECK_SMALLINT, &[], (1, 1), CHECK_SMALLINT, |args| within(args, "smallint", 16)),
     row(CHECK_INTEGER, &[], (1, 1), CHECK_INTEGER, |args| within(args, "integer", 32)),
+    function!("_pg_asinh"(Float), NULL, |r| Some(r.float(0).asinh())),
+    function!("_pg_acosh"(Float), INVALID, |r| {
+        (r.float(0) >= 1.0 || r.float(0).is_nan()).then(|| r.float(0).acosh())
+    }),
+    function!("_pg_atanh"(Float), INVALID, |r| {
+        (r.float(0).abs() <= 1.0 || r.float(0).is_nan()).then(|| r.float(0).atanh())
+    }),
     function!("_pg_round"(Float), NULL, |r| Some(r.float(0).round_ties_even())),
     function!("_pg_float_text"(Float), NULL, |r| Some(text::of_float(r.float(0)))),
     // A numeric takes 15 digits of a float.

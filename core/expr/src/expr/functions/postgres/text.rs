@@ -1,11 +1,12 @@
 //! Strings, regular expressions, bytes and arrays. A pattern is the result of `_pg_pattern`.
 
-use super::{Function, INVALID, Missing, Missing::Cast, NULL, function};
+use super::{Function, INVALID, Missing, Missing::Cast, NULL, Row, function};
 use crate::failures::FailureKind;
 use crate::limits::result_bytes_max;
 use crate::postgres::{pattern, text};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use regex::Captures;
+use std::ops::Range;
 
 const BASE64_LINE_BYTES: usize = 57;
 
@@ -57,15 +58,31 @@ pub(super) const TABLE: &[Function] = &[
         )
     }),
     function!("_pg_regexp_replace"(Text, Text, Text, Bool), INVALID, |r| {
-        let (regex, whole) = (pattern::compile(r.text(1))?, r.text(0));
-        let (mut out, mut copied) = (String::new(), 0);
-        for found in pattern::matches(&regex, whole).take(if r.bool(3) { usize::MAX } else { 1 }) {
-            let range = found.get(0)?.range();
-            out.push_str(&whole[copied..range.start]);
-            pattern::expand(r.text(2), &found, &mut out);
-            copied = (out.len() <= result_bytes_max()).then_some(range.end)?;
-        }
-        Some(out + &whole[copied..])
+        replace(r, Some(0), 0, if r.bool(3) { usize::MAX } else { 1 })
+    }),
+    // These start at a position, and take the number of a match and of its group. 0 is the whole.
+    function!("_pg_regexp_count"(Text, Text, Int), INVALID, |r| {
+        let regex = pattern::compile(r.text(1))?;
+        Some(pattern::matches_from(&regex, r.text(0), byte_at(r.text(0), r.int(2))?).count() as i64)
+    }),
+    // The last argument asks for the position after the match.
+    function!("_pg_regexp_instr"(Text, Text, Int, Int, Int, Int), INVALID, |r| {
+        let is_end = Some(r.int(5)).filter(|option| matches!(option, 0 | 1))? == 1;
+        let Some(found) = nth_match(r)? else { return Some(0) };
+        let at = if is_end { found.end } else { found.start };
+        Some(r.text(0)[..at].chars().count() as i64 + 1)
+    }),
+    // A list of one text, which is null without a match.
+    function!("_pg_regexp_substr"(Text, Text, Int, Int, Int), INVALID, |r| {
+        Some(vec![nth_match(r)?.map(|found| r.text(0)[found].to_owned())])
+    }),
+    // The number 0 replaces all matches.
+    function!("_pg_regexp_replace_from"(Text, Text, Text, Int, Int), INVALID, |r| {
+        let (skipped, count) = match usize::try_from(r.int(4)).ok()? {
+            0 => (0, usize::MAX),
+            nth => (nth - 1, 1),
+        };
+        replace(r, byte_at(r.text(0), r.int(3))?, skipped, count)
     }),
     function!("_pg_array"(Text), Cast("array"), |r| text::parse_array(r.text(0))),
     function!("_pg_array_text"(Texts), NULL, |r| Some(text::of_array(&r.texts(0)))),
@@ -74,6 +91,39 @@ pub(super) const TABLE: &[Function] = &[
     // Unlike `greatest`, it is null if an argument is.
     function!("_pg_at_least"(Int, Int), NULL, |r| Some(r.int(0).max(r.int(1)))),
 ];
+
+/// The offset of a character, which counts from 1. Inside, None is beyond the end.
+#[allow(clippy::option_option)]
+fn byte_at(text: &str, position: i64) -> Option<Option<usize>> {
+    let before = usize::try_from(position).ok()?.checked_sub(1)?;
+    Some(text.char_indices().map(|(at, _)| at).chain([text.len()]).nth(before))
+}
+
+/// None for invalid arguments. Inside, None is no match.
+#[allow(clippy::option_option)]
+fn nth_match(r: Row<'_>) -> Option<Option<Range<usize>>> {
+    let regex = pattern::compile(r.text(1))?;
+    let skipped = usize::try_from(r.int(3)).ok()?.checked_sub(1)?;
+    let group = usize::try_from(r.int(4)).ok()?;
+    // A pattern without groups is its own first group.
+    let group = if group == 1 && regex.captures_len() == 1 { 0 } else { group };
+
+    let mut matches = pattern::matches_from(&regex, r.text(0), byte_at(r.text(0), r.int(2))?);
+    Some(matches.nth(skipped).and_then(|found| Some(found.get(group)?.range())))
+}
+
+/// Takes a text, a pattern and a replacement.
+fn replace(r: Row<'_>, from: Option<usize>, skipped: usize, count: usize) -> Option<String> {
+    let (regex, whole) = (pattern::compile(r.text(1))?, r.text(0));
+    let (mut out, mut copied) = (String::new(), 0);
+    for found in pattern::matches_from(&regex, whole, from).skip(skipped).take(count) {
+        let range = found.get(0)?.range();
+        out.push_str(&whole[copied..range.start]);
+        pattern::expand(r.text(2), &found, &mut out);
+        copied = (out.len() <= result_bytes_max()).then_some(range.end)?;
+    }
+    Some(out + &whole[copied..])
+}
 
 /// The groups of a match, or the whole match if the pattern has none.
 fn groups(found: &Captures<'_>) -> Vec<Option<String>> {
