@@ -32,9 +32,10 @@ impl Script {
         let placeholders = placeholders::find(text, grammar)?;
         let needs_literals =
             placeholders.iter().any(|found| found.needs_literal || grammar == Grammar::Application);
-        let statements = match needs_literals {
-            true => None,
-            false => Some(parse_connection_script(text, dialect, grammar, &placeholders)?.into()),
+        let statements = if needs_literals {
+            None
+        } else {
+            Some(parse_connection_script(text, dialect, grammar, &placeholders)?.into())
         };
         Ok(Script {
             text: text.to_owned(),

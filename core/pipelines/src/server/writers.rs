@@ -45,9 +45,9 @@ fn list(node: &Node, reader: &Identity) -> Arc<[StoredWriter]> {
 
         let mut writer = StoredWriter::default();
         writer.application = object.application();
-        writer.name = if is_visible { &object.name } else { "of another user" }.to_owned();
-        writer.reads = job.reads.clone();
-        writer.writes = job.writes.clone();
+        writer.name.push_str(if is_visible { &object.name } else { "of another user" });
+        writer.reads.clone_from(&job.reads);
+        writer.writes.clone_from(&job.writes);
         writer.is_paused = object.desired != DesiredState::Running;
         writer
     });

@@ -70,7 +70,9 @@ impl Binder<'_> {
             let is_own =
                 |r: &syntax::RelationName| r.name.to_lowercase() == name.value.to_lowercase();
             let recursive = with.recursive
-                && syntax::relations(&cte.query, &mut Default::default()).iter().any(is_own);
+                && syntax::relations(&cte.query, &mut syntax::Annotations::default())
+                    .iter()
+                    .any(is_own);
             let (tree, blocks) = (Rc::new(cte.clone()), self.blocks.len());
             self.ctes.push(Cte { tree, recursive, blocks, work_table: None, is_used: false });
         }

@@ -123,6 +123,6 @@ impl Query {
     pub fn with_relations(mut self) -> Result<Query> {
         let mut annotations = std::mem::take(&mut self.annotations);
         let relations = crate::syntax::relations(&*self.rows()?, &mut annotations);
-        Ok(Query { relations, annotations, ..self })
+        Ok(Query { annotations, relations, ..self })
     }
 }
