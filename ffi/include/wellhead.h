@@ -1128,8 +1128,8 @@ int32_t wh_result_next(uint64_t result,
                        struct ArrowSchema *schema,
                        struct wh_error *err);
 
-// The batch's arena holds the JSON {columns [{name, type}], message, row_count, warnings}. Only the
-// columns are complete before the last rows have been read.
+// The batch's arena holds the JSON {columns [{name, type}], message, row_count, warnings}. Only
+// the columns are complete before the last rows have been read.
 //
 // # Safety
 // As in wh_consumer_poll.
@@ -1709,8 +1709,8 @@ int32_t wh_result_next(uint64_t result,
                        struct ArrowSchema *schema,
                        struct wh_error *err);
 
-// The batch's arena holds the JSON {columns [{name, type}], message, row_count, warnings}. Only the
-// columns are complete before the last rows have been read.
+// The batch's arena holds the JSON {columns [{name, type}], message, row_count, warnings}. Only
+// the columns are complete before the last rows have been read.
 //
 // # Safety
 // As in wh_consumer_poll.

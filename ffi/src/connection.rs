@@ -159,8 +159,8 @@ pub unsafe extern "C" fn wh_result_next(
     })
 }
 
-/// The batch's arena holds the JSON {columns [{name, type}], message, row_count, warnings}. Only the
-/// columns are complete before the last rows have been read.
+/// The batch's arena holds the JSON {columns [{name, type}], message, row_count, warnings}. Only
+/// the columns are complete before the last rows have been read.
 ///
 /// # Safety
 /// As in wh_consumer_poll.

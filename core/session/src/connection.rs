@@ -311,8 +311,8 @@ impl Connection {
         crate::change::check_load_target(self.names(), name)
     }
 
-    /// Runs an INSERT, UPDATE or DELETE for each set of values. The rows of INSERT ... VALUES travel
-    /// together, unless DO UPDATE has parameters.
+    /// Runs an INSERT, UPDATE or DELETE for each set of values. The rows of INSERT ... VALUES
+    /// travel together, unless DO UPDATE has parameters.
     pub fn execute_many(
         &mut self,
         prepared: &Prepared,

@@ -95,7 +95,8 @@ impl Namespace {
         resolver.resolve(statement)
     }
 
-    /// Adds the warnings about the relations that a statement reads. A one-off query waits for them.
+    /// Adds the warnings about the relations that a statement reads. A one-off query waits for
+    /// them.
     pub(crate) fn await_inputs(
         &self,
         statement: &Statement,

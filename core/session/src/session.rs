@@ -71,7 +71,8 @@ impl Session {
         self.admit(parsed, scope, &mut |topics| self.names.prepare_read(topics))
     }
 
-    /// A copy of a one-off query that can read PostgreSQL's catalog. None if it names no part of it.
+    /// A copy of a one-off query that can read PostgreSQL's catalog. None if it names no part of
+    /// it.
     pub(crate) fn with_system(&self, parsed: &Parsed) -> Result<Option<Parsed>> {
         let Statement::OneOff { query, describes } = &parsed.statement else { return Ok(None) };
         let list = || information_schema::list(&self.names);
