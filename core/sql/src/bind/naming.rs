@@ -205,6 +205,7 @@ pub(super) fn function_name(f: &ast::Function) -> String {
     match syntax::dotted(&f.name).to_ascii_lowercase().as_str() {
         "explode" => "unnest".to_owned(),
         "proctime" => "now".to_owned(),
+        "information_schema._pg_expandarray" => "_pg_expandarray".to_owned(),
         other => other.to_owned(),
     }
 }
