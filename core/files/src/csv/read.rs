@@ -193,7 +193,7 @@ impl CsvSource {
         }
     }
 
-    /// Whether each field of the current row begins with a quote. The parser does not say.
+    /// Whether each field of the current row begins and ends with a quote. The parser does not say.
     fn quoted_fields(&self) -> Vec<bool> {
         let Some(quote) = self.dialect.quote else { return vec![false] };
         let row = self.reader.get_ref().row(self.reader.position().byte());
@@ -204,15 +204,19 @@ impl CsvSource {
         loop {
             let is_quoted = next == Some(quote.character);
             let mut is_open = false;
+            let mut ends_with_quote = false;
             while let Some(byte) = next.filter(|byte| is_open || *byte != self.dialect.separator) {
                 if is_open && quote.escaped && byte == b'\\' {
                     bytes.next();
                 }
                 is_open ^= is_quoted && byte == quote.character;
+                if !matches!(byte, b'\r' | b'\n') {
+                    ends_with_quote = byte == quote.character;
+                }
                 next = bytes.next();
             }
 
-            fields.push(is_quoted);
+            fields.push(is_quoted && ends_with_quote);
             if next.is_none() {
                 return fields;
             }
