@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use wellhead_base::Result;
 use wellhead_session::parse_script;
 use wellhead_sql::parse::folded_definition;
-use wellhead_sql::syntax::{Parsed, Statement};
+use wellhead_sql::syntax::{Parsed, Statement, option};
 use wellhead_streams_sql::{Catalog, inputs};
 
 /// The definitions of the names that a statement reads, writes or replaces.
@@ -16,7 +16,10 @@ pub(super) fn catalog_for(session: &Session<'_>, statement: &Statement) -> Catal
     // The error for a missing target suggests one of the other names.
     let lacks_target = matches!(statement.body(), Statement::Insert { into, .. }
         if session.catalog.named(into).is_none());
-    session.sql_catalog_of((!lacks_target).then_some(&names))
+    // A computed column may have a subquery, whose relations are no inputs of the statement.
+    let computes_columns = matches!(statement.body(), Statement::Create { columns, with, .. }
+        if !columns.is_empty() && with.iter().any(|(name, _)| name == option::QUERY));
+    session.sql_catalog_of((!lacks_target && !computes_columns).then_some(&names))
 }
 
 fn collect(statement: &Statement, names: &mut BTreeSet<String>) {
