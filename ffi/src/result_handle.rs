@@ -30,7 +30,7 @@ struct State {
     end: Option<Result<Output>>,
     buffers_all: bool,
     is_abandoned: bool,
-    /// Its connection is closed, so nobody waits for the query's thread.
+    /// The connection is closed, so readers stop waiting for the query thread.
     is_interrupted: bool,
 }
 
