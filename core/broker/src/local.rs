@@ -334,17 +334,19 @@ impl LocalNode {
                 _ => {}
             }
         }
-        if all || !topics.is_empty() || !repurposed.is_empty() {
-            let image = self.metadata.image();
-            if all {
-                self.config.apply_dynamic(&image);
-            }
-            for (id, _, p) in self.partitions.all() {
-                if let Some(topic) = image.topic_by_id(id)
-                    && (all || topics.contains(&*topic.name) || repurposed.contains(&id))
-                {
-                    p.log.set_config(self.log_config(&image, topic));
-                }
+
+        let image = self.metadata.image();
+        let changed: Vec<_> = if all {
+            self.config.apply_dynamic(&image);
+            image.topics().collect()
+        } else {
+            let named = topics.iter().filter_map(|name| image.topic(name));
+            named.chain(repurposed.iter().filter_map(|id| image.topic_by_id(*id))).collect()
+        };
+        for topic in changed {
+            let indexes = 0..topic.partitions.len() as i32;
+            for partition in indexes.filter_map(|index| self.partitions.get(topic.id, index)) {
+                partition.log.set_config(self.log_config(&image, topic));
             }
         }
     }

@@ -31,6 +31,8 @@ pub struct Reports<'a> {
 struct Load<'a> {
     candidate: Candidate,
     running: Vec<&'a Object>,
+    /// The sum of their budgets.
+    reserved_bytes: u64,
 }
 
 type Loads<'a> = BTreeMap<i32, Load<'a>>;
@@ -40,13 +42,14 @@ impl<'a> Load<'a> {
         self.fits_beside(object, &[])
     }
     fn fits_beside(&self, object: &Object, others: &[&Object]) -> Option<bool> {
-        let reserved = self.running.iter().chain(others).map(|o| o.reserved_bytes());
-        let total = reserved.fold(object.reserved_bytes(), u64::saturating_add);
+        let reserved = others.iter().chain([&object]).map(|o| o.reserved_bytes());
+        let total = reserved.fold(self.reserved_bytes, u64::saturating_add);
         self.candidate.capacity_bytes.map(|capacity| total <= capacity)
     }
     fn add(&mut self, object: &'a Object) {
         if object.reserved_bytes() > 0 {
             self.running.push(object);
+            self.reserved_bytes = self.reserved_bytes.saturating_add(object.reserved_bytes());
         }
     }
 }
@@ -60,7 +63,7 @@ pub fn schedule(
     rebalance: bool,
     reports: &Reports<'_>,
 ) -> Vec<Record> {
-    let load = |candidate| Load { candidate, running: Vec::new() };
+    let load = |candidate| Load { candidate, running: Vec::new(), reserved_bytes: 0 };
     let mut loads: Loads<'_> = nodes.iter().map(|(id, c)| (*id, load(*c))).collect();
     let mut objects: Vec<&Object> = catalog.all().map(|o| &**o).collect();
     objects.retain(|object| object.needs_node());

@@ -68,19 +68,20 @@ impl Host {
         self.node().is_ok_and(|node| node.metadata.image().topic(name).is_some())
     }
 
+    pub fn topic_names(&self, is_wanted: &dyn Fn(&str) -> bool) -> Vec<Arc<str>> {
+        let Ok(node) = self.node() else { return Vec::new() };
+        let image = node.metadata.image();
+        image.topics().map(|topic| &topic.name).filter(|name| is_wanted(name)).cloned().collect()
+    }
+
     /// The topics that have this name if case is ignored.
     pub fn topics_named(&self, name: &str) -> Vec<Arc<str>> {
-        let Ok(node) = self.node() else { return Vec::new() };
-        let (image, name) = (node.metadata.image(), name.to_lowercase());
-        let alike = image.topics().filter(|topic| topic.name.eq_ignore_ascii_case(&name));
-        alike.map(|topic| topic.name.clone()).collect()
+        let name = name.to_lowercase();
+        self.topic_names(&|topic| topic.eq_ignore_ascii_case(&name))
     }
 
     pub fn topics_with_prefix(&self, prefix: &str) -> Vec<Arc<str>> {
-        let Ok(node) = self.node() else { return Vec::new() };
-        let image = node.metadata.image();
-        let names = image.topics().map(|topic| &topic.name);
-        names.filter(|name| name.starts_with(prefix)).cloned().collect()
+        self.topic_names(&|topic| topic.starts_with(prefix))
     }
 
     /// The nodes that are neither fenced nor shutting down.

@@ -1,8 +1,8 @@
 //! The thread that drives one query's [`Supervisor`].
 //!
 //! A query that has had no work for 6 s is dormant. It stays ready for records, but its supervisor
-//! sleeps until it works again or the metadata changes, and otherwise checks it every 30 s. Sinks,
-//! and queries with a global table or with timers on the wall clock, keep polling.
+//! sleeps until it works again or a change of metadata affects it, and otherwise checks it every
+//! 30 s. Sinks, and queries with a global table or with timers on the wall clock, keep polling.
 
 use super::crash_marker::{CRASHES_MAX, CrashMarker};
 use super::dead_letters;
@@ -21,8 +21,8 @@ use wellhead_streams::run::{App, Confirmation};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const STARTING_POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// A query without activity for this long is dormant: its thread sleeps until the runner sees
-/// activity or a metadata change, and otherwise checks rarely for what only time changes.
+/// A query without activity for this long is dormant: its thread sleeps until the runner wakes it,
+/// and otherwise checks rarely for what only time changes.
 const DORMANT_AFTER_MS: i64 = 6_000;
 const DORMANT_POLL_INTERVAL: Duration = Duration::from_secs(30);
 const CONFIRMATION_TIMEOUT_MS: i64 = 5_000;
@@ -80,18 +80,35 @@ impl JobThread {
         let is_waiting = !assignment.matches(&status)
             || matches!(status.state, QueryState::Failed | QueryState::Paused);
         let siblings = assignment.siblings.clone();
+        let pause = assignment.object.edit.compaction_pause.clone();
         let before = self.shared.assignment.lock().replace(assignment);
-        if is_waiting || before.is_some_and(|before| before.siblings != siblings) {
+        let has_changed = |before: Assignment| {
+            before.siblings != siblings || before.object.edit.compaction_pause != pause
+        };
+        if is_waiting || before.is_some_and(has_changed) {
             self.shared.wakeup.set();
         }
     }
     /// Wakes a dormant query's thread if it has work. Returns whether it stays dormant.
     pub fn poll_dormant(&self, node: &Node) -> bool {
         let mut dormant_at = self.shared.dormant_at.lock();
-        if dormant_at.take_if(|at| Some(*at) != self.shared.activity(node)).is_some() {
+        let Some((work, changes)) = *dormant_at else { return false };
+        *dormant_at = self.shared.activity(node).filter(|now| {
+            now.0 == work && (now.1 == changes || !self.is_affected_by_metadata(node))
+        });
+        if dormant_at.is_none() {
             self.shared.wakeup.set();
         }
         dormant_at.is_some()
+    }
+    /// Most changes are the topics of other queries, and must not wake this one.
+    fn is_affected_by_metadata(&self, node: &Node) -> bool {
+        let Some(assignment) = self.shared.assignment.lock().clone() else { return true };
+        let object = &*assignment.object;
+        let mut sources = object.job.iter().flat_map(|job| &job.reads);
+        !object.instances().was_always_one()
+            || instance::check_rights(node, object).is_err()
+            || !sources.all(|topic| node.host.has_topic(topic))
     }
     pub fn revoke(&self) {
         *self.shared.assignment.lock() = None;

@@ -82,6 +82,8 @@ impl QueryResources {
         if !host.is_configured(QUERY_MEMORY) && has_default_budget(object) {
             supervision.memory_pool = Some(node.memory_pool.clone());
         }
+        let topics = host.clone();
+        supervision.topic_names = Some(Box::new(move |wanted| topics.topic_names(wanted)));
         let (running, id) = (node.running.clone(), object.id);
         supervision.growth_guard = Some(Arc::new(move |bytes| running.await_room(id, bytes)));
         QueryResources {

@@ -116,6 +116,10 @@ pub trait Cluster {
     fn remove_member(&self, group: &str, member_id: &str) -> Result<()>;
     /// Removes the members whose process on this machine has died, unless membership is static.
     fn expire_dead_members(&self, group: &str);
+    /// Finds the brokers, through which later clients connect.
+    fn find_brokers(&self) -> Result<()> {
+        self.topics(None).map(drop)
+    }
     /// Those of the named topics that exist, or all topics.
     fn topics(&self, names: Option<Vec<String>>) -> Result<Vec<TopicInfo>>;
     /// Returns each topic's result, in request order.
@@ -426,6 +430,11 @@ impl Cluster for KafkaCluster {
     }
     fn producer(&self, partitioner: &str) -> Result<Box<dyn Producer>> {
         Ok(self.guarded(client::Producer::new(self.new_client().producer(partitioner))?))
+    }
+    fn find_brokers(&self) -> Result<()> {
+        let cluster = self.admin_request(|admin, timeout| admin.describe_cluster(timeout))?;
+        self.learn_brokers(&cluster.brokers);
+        Ok(())
     }
     fn topics(&self, names: Option<Vec<String>>) -> Result<Vec<TopicInfo>> {
         let (found, brokers) = self.admin_request(move |admin, timeout| {

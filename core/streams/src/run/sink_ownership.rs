@@ -10,7 +10,7 @@ use super::commit_log::CommitLog;
 use super::commit_metadata::committed_sink_ids;
 use super::port::TopicInfo;
 use super::ranges::Connection;
-use super::topics::COMMITS_SUFFIX;
+use super::topics::{self, COMMITS_SUFFIX};
 use super::{Config, ExistingOutput};
 use std::collections::BTreeSet;
 use wellhead_base::btree::CollectBTree;
@@ -59,9 +59,7 @@ pub fn claim_sinks(connection: Connection<'_>, plan: &Checked, config: &Config) 
     let cluster = connection.cluster;
 
     let sinks = sinks(plan);
-    let mut existing = cluster.topics(None)?;
-    let recorded = existing.iter().filter_map(|t| t.name.strip_suffix(COMMITS_SUFFIX));
-    let mut applications: BTreeSet<String> = recorded.map(str::to_owned).collect_btree();
+    let mut existing = cluster.topics(topics::names(cluster, &|name| sinks.contains(name)))?;
     existing.retain(|t| sinks.contains(t.name.as_str()));
     let committed: Vec<_> =
         CommitLog::load(connection, &config.application)?.into_values().collect();
@@ -75,6 +73,9 @@ pub fn claim_sinks(connection: Connection<'_>, plan: &Checked, config: &Config) 
     }
     // Related application ids differ only after the last dash.
     let kind = config.application.rsplit_once('-').map_or("", |(kind, _)| kind);
+    let all = cluster.topics(None)?;
+    let recorded = all.iter().filter_map(|t| t.name.strip_suffix(COMMITS_SUFFIX));
+    let mut applications: BTreeSet<String> = recorded.map(str::to_owned).collect_btree();
     applications.extend(cluster.groups()?);
     for group in
         applications.into_iter().filter(|g| g.starts_with(kind) && *g != config.application)

@@ -19,6 +19,9 @@ const RECORD_OVERHEAD_BYTES: usize = 12;
 /// Waits until the cluster confirms that this node still has its instance of the query.
 pub type Confirmation = Arc<dyn Fn() -> Result<()> + Send + Sync>;
 
+/// Selects among the names of the cluster's topics, without a request.
+pub type TopicNames = Box<dyn Fn(&dyn Fn(&str) -> bool) -> Vec<Arc<str>> + Send + Sync>;
+
 #[non_exhaustive]
 pub struct Supervision {
     pub(super) query: String,
@@ -30,6 +33,8 @@ pub struct Supervision {
     /// Lends memory to the stores, unless the query's budget is fixed.
     pub memory_pool: Option<Arc<MemoryPool>>,
     pub growth_guard: Option<GrowthGuard>,
+    /// Spares a start the metadata of all topics.
+    pub topic_names: Option<TopicNames>,
     pub table_columns: TableColumns,
     /// It has several statements. Its tables emit net changes, and an edit rebuilds only the stores
     /// that it changes.
@@ -70,6 +75,7 @@ impl Supervision {
             extra_threads: None,
             memory_pool: None,
             growth_guard: None,
+            topic_names: None,
             table_columns: TableColumns::new(),
             is_pipeline: false,
             backfills: true,

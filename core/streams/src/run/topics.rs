@@ -74,6 +74,24 @@ pub fn existing_among<'a>(
     Ok(found.into_iter().map(|t| (t.name, t.partitions)).collect_btree())
 }
 
+/// The names that are wanted. None if only [`existing`] can tell, as in a program.
+pub fn names(cluster: &dyn Cluster, is_wanted: &dyn Fn(&str) -> bool) -> Option<Vec<String>> {
+    let select = cluster.supervision()?.topic_names.as_ref()?;
+    Some(select(is_wanted).iter().map(ToString::to_string).collect())
+}
+
+/// Like [`existing`], but it may have only the application's own topics and these others.
+pub fn existing_of(
+    cluster: &dyn Cluster,
+    application: &str,
+    others: &BTreeSet<String>,
+) -> Result<BTreeMap<String, i32>> {
+    match names(cluster, &|name| name.starts_with(application) || others.contains(name)) {
+        Some(names) => existing_among(cluster, names.iter()),
+        None => existing(cluster),
+    }
+}
+
 /// The ids of those topics that exist.
 pub fn ids(cluster: &dyn Cluster, names: BTreeSet<String>) -> Result<TopicIds> {
     if names.is_empty() {

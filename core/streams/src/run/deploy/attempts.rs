@@ -9,6 +9,7 @@ use crate::run::manifest::committed_generation;
 use crate::run::ranges::partitions_of;
 use crate::run::topics;
 use crate::run::writer::RecordWriter;
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 use wellhead_base::{Code, Result};
 use wellhead_streams_engine::engine::StepLimit;
@@ -77,7 +78,7 @@ impl Deployer<'_> {
     fn delete_abandoned(&self, observed: &ObservedState, generation: i64) -> Result<()> {
         let (cluster, application) = (self.connection.cluster, &self.config.application);
         let first = observed.active.as_ref().map_or(0, |active| active.generation) + 1;
-        let mut proposed = topics::existing(cluster)?;
+        let mut proposed = topics::existing_of(cluster, application, &BTreeSet::new())?;
         proposed.retain(|topic, _| generation_of(application, topic) >= Some(first));
         let partitions: Vec<_> = proposed.iter().flat_map(|(t, n)| partitions_of(t, *n)).collect();
         // A commit with an unknown outcome may still complete.

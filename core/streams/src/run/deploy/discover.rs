@@ -6,8 +6,8 @@ use crate::run::commit_log::recover_positions;
 use crate::run::manifest::{self, CommittedOffsets, ManifestHistory, MisplacedRecord};
 use crate::run::placement::{self, KeyReader, SampledKey, is_blank};
 use crate::run::ranges::{Connection, OffsetRanges, partition_of, partitions_of};
-use crate::run::topics;
-use std::collections::BTreeMap;
+use crate::run::{sink_ownership, topics};
+use std::collections::{BTreeMap, BTreeSet};
 use wellhead_base::Result;
 use wellhead_base::btree::CollectBTree;
 use wellhead_client::TopicPartition;
@@ -74,8 +74,12 @@ impl Deployer<'_> {
         let mut committed = self.commits.borrow_mut().resolve(self.connection, &group)?;
         let has_plan = manifest::committed_generation(&committed).is_some();
         let plan_topic = has_plan.then(|| manifest::partition(application).topic.to_string());
-        let mut topics = topics::existing(cluster)?;
-        self.await_topics(&mut topics, plan_topic.as_slice())?;
+        let mut named: BTreeSet<String> = counts.keys().cloned().collect();
+        named.extend(self.program.sources().map(|(_, source)| source.topic.clone()));
+        named.extend(sink_ownership::sinks(self.program).into_iter().map(str::to_owned));
+        named.extend(committed.keys().map(|tp| tp.topic.to_string()));
+        let mut topics = topics::existing_of(cluster, application, &named)?;
+        self.await_topics(&mut topics, &named, plan_topic.as_slice())?;
 
         let history = match topics.get(&*manifest::partition(application).topic) {
             Some(_) => match ManifestHistory::read(self.connection, application) {
@@ -99,8 +103,14 @@ impl Deployer<'_> {
         let mut suspects = self.suspects.to_vec();
         suspects.extend(active.iter().flat_map(|a| history.suspects_after(a.offset)).cloned());
         let recorded = active.as_ref().map_or_default(|a| history.recorded(a));
-        self.await_topics(&mut topics, &recorded.topics(application))?;
-        self.await_topics(&mut topics, &recorded.sink_ids.keys().cloned().collect::<Vec<_>>())?;
+        let known = named.len();
+        named.extend(recorded.sinks.keys().chain(recorded.sink_ids.keys()).cloned());
+        if named.len() > known {
+            topics = topics::existing_of(cluster, application, &named)?;
+        }
+        self.await_topics(&mut topics, &named, &recorded.topics(application))?;
+        let sinks: Vec<_> = recorded.sink_ids.keys().cloned().collect();
+        self.await_topics(&mut topics, &named, &sinks)?;
         let mut observed = ObservedState {
             counts,
             topics,
@@ -144,13 +154,19 @@ impl Deployer<'_> {
     }
 
     /// A broker may not know a new topic yet, so one counts as deleted only after a while.
-    fn await_topics(&self, topics: &mut BTreeMap<String, i32>, expected: &[String]) -> Result<()> {
+    fn await_topics(
+        &self,
+        topics: &mut BTreeMap<String, i32>,
+        named: &BTreeSet<String>,
+        expected: &[String],
+    ) -> Result<()> {
         for _ in 0..10 {
             if expected.iter().all(|topic| topics.contains_key(topic)) {
                 break;
             }
             std::thread::sleep(std::time::Duration::from_millis(200));
-            *topics = topics::existing(self.connection.cluster)?;
+            *topics =
+                topics::existing_of(self.connection.cluster, &self.config.application, named)?;
         }
         Ok(())
     }

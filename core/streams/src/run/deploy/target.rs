@@ -25,7 +25,7 @@ use wellhead_streams_engine::evolve::{self, MatchRules, Migration, StoreChange, 
 use wellhead_streams_plan::{Checked, Kind, NodeKind, NodeOp, SourceKind};
 
 pub struct ObservedState {
-    /// The partitions of the sources, and of all topics.
+    /// The partitions of the sources, and of all topics that the plans and the offsets name.
     pub counts: BTreeMap<String, i32>,
     pub topics: BTreeMap<String, i32>,
     /// The group's offsets, and the same with those that have expired.

@@ -6,10 +6,10 @@
 use super::StoredWriter;
 use super::log_reader::{self, RecordBuffer, log_of};
 use super::writer::{Output, Writer};
-use crate::run::port::TopicInfo;
+use crate::run::port::{Cluster, TopicInfo};
 use crate::run::ranges::Connection;
-use crate::run::topics::{COMMITS_SUFFIX, TopicIds};
-use std::collections::{BTreeMap, BTreeSet};
+use crate::run::topics::{self, COMMITS_SUFFIX, TopicIds};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use wellhead_base::Result;
 
@@ -61,7 +61,8 @@ impl WriterGraph {
 
     /// Updates the set of writers, and reads their commit topics to the end.
     pub fn scan(&mut self, connection: Connection<'_>) -> Result<()> {
-        let topics = connection.cluster.topics(None)?.into_iter();
+        let topics =
+            connection.cluster.topics(self.related_topics(connection.cluster))?.into_iter();
         let topics: Topics = topics.map(|topic| (topic.name.clone(), topic)).collect();
         let id_of = |name: &String| Some((name.clone(), topics.get(name)?.id.clone()));
         let ids = self.topics.iter().filter_map(id_of).collect();
@@ -70,7 +71,10 @@ impl WriterGraph {
         }
         self.outline_programs(connection, &topics)?;
         for stored in self.stored.iter().filter(|stored| stored.application != self.application) {
-            let sinks = stored.writes.iter().filter_map(id_of).collect();
+            let sinks: TopicIds = stored.writes.iter().filter_map(id_of).collect();
+            if sinks.is_empty() && !self.writers.contains_key(&stored.application) {
+                continue;
+            }
             let outline = Outline { sources: stored.reads.clone(), sinks, ..Outline::default() };
             self.outlines.insert(stored.application.clone(), outline);
         }
@@ -87,6 +91,29 @@ impl WriterGraph {
         self.is_stale =
             self.is_partial || self.writers.values().any(|w| w.log_id.is_none() && !w.is_gone);
         Ok(())
+    }
+
+    /// The topics of the reader and of its writers. None if a program may be among the writers,
+    /// since only its commit topic tells what it reads.
+    fn related_topics(&self, cluster: &dyn Cluster) -> Option<Vec<String>> {
+        let stored: HashSet<&str> = self.stored.iter().map(|query| &*query.application).collect();
+        let is_of_program = |topic: &str| {
+            let application = topic.strip_suffix(COMMITS_SUFFIX);
+            application.is_some_and(|name| name != self.application && !stored.contains(name))
+        };
+        if !topics::names(cluster, &is_of_program)?.is_empty() {
+            return None;
+        }
+
+        let mut related: BTreeSet<String> = self.topics.iter().cloned().collect();
+        related.extend(self.writers.values().flat_map(Writer::sources).cloned());
+        let mut others: Vec<&StoredWriter> = self.stored.iter().collect();
+        while let Some(at) = others.iter().position(|query| !query.writes.is_disjoint(&related)) {
+            let query = others.swap_remove(at);
+            related.extend(query.reads.iter().cloned());
+            related.insert(log_of(&query.application).topic.to_string());
+        }
+        Some(related.into_iter().collect())
     }
 
     /// Outlines the applications that are not in the catalog, by their last records.

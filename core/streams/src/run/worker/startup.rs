@@ -38,8 +38,7 @@ impl Worker {
         self.cx.cluster.supervision().map_or(Ok(()), Supervision::confirm_assignment)?;
         // Early, because an open transaction would block the reads below.
         self.cx.cluster.fence_predecessor();
-        // Also finds the brokers, through which the clients below connect.
-        self.cx.cluster.topics(None)?;
+        self.cx.cluster.find_brokers()?;
         self.outages.on_connected();
         self.outages.remove_abandoned_member(&self.cx)?;
 
