@@ -325,7 +325,7 @@ fn structure(ty: &SqlType) -> Value {
             json!(["struct", members.collect::<Map<_, _>>()])
         }
         SqlType::Duration | SqlType::FractionalDuration => json!(["duration"]),
-        other => json!([other.to_string()]),
+        other => json!([other.widened().to_string()]),
     }
 }
 

@@ -50,6 +50,7 @@ sql_states! {
     CharacterNotInRepertoire = "22021",
     InvalidParameterValue = "22023",
     InvalidEscapeSequence = "22025",
+    ArraySubscriptError = "2202E",
     InvalidTextRepresentation = "22P02",
     InvalidBinaryRepresentation = "22P03",
     IntegrityConstraintViolation = "23000",

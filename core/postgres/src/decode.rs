@@ -110,6 +110,7 @@ fn text_of(mut bytes: &[u8], base: Base) -> Option<String> {
         Base::Char | Base::Name | Base::Text | Base::Bpchar | Base::Varchar | Base::Json => {
             utf8(bytes)?
         }
+        Base::Record => return None,
     })
 }
 

@@ -1,9 +1,9 @@
 //! Writes the values of a result in PostgreSQL's text and binary formats.
 
 use crate::error::{SqlError, SqlResult};
-use arrow_array::Array;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type};
+use arrow_array::{Array, ArrayRef};
 use arrow_schema::{DataType, TimeUnit};
 use bytes::BufMut;
 use std::io::Write;
@@ -15,7 +15,8 @@ use wellhead_expr::postgres::zone::Zone;
 use wellhead_expr::postgres::{print_json, text};
 use wellhead_expr::types::integers;
 use wellhead_expr::{calendar, decimal, numeric};
-use wellhead_sql::system::types::{Base, PgType};
+use wellhead_sql::system::types::{Base, PgType, pg_type};
+use wellhead_sql::typing::postgres::{Modifier, Target};
 
 /// The start of the year 2000, from which the binary format counts, in microseconds.
 pub const EPOCH: i64 = 10_957 * DAY;
@@ -33,6 +34,8 @@ pub enum Value<'a> {
     Micros(i64),
     Interval(Interval),
     List(Vec<Option<Value<'a>>>),
+    /// The type and the value of each field.
+    Row(Vec<(PgType, Option<Value<'a>>)>),
 }
 
 impl<'a> Value<'a> {
@@ -74,6 +77,14 @@ impl<'a> Value<'a> {
                 let elements = (start..end).map(|at| Value::read(lists.values(), of, at));
                 Some(Value::List(elements.collect::<SqlResult<_>>()?))
             }
+            (DataType::Struct(_), SqlType::Struct(members)) => {
+                let field = |((_, ty), values): (&(String, SqlType), &'a ArrayRef)| {
+                    let target = Target { ty: ty.clone(), modifier: Modifier::Composite };
+                    Ok((pg_type(&target), Value::read(values, ty, row)?))
+                };
+                let fields = members.iter().zip(column.as_struct().columns()).map(field);
+                Some(Value::Row(fields.collect::<SqlResult<_>>()?))
+            }
             _ => None,
         };
         let invalid =
@@ -99,9 +110,10 @@ impl<'a> Value<'a> {
         match (self, base) {
             (Value::Bool(value), _) => out.push(if *value { b't' } else { b'f' }),
             (Value::Int(n), _) => write!(out, "{}", in_range(*n, base)?)?,
+            (Value::Float(x), Base::Float4) => out.extend(text::of_real(*x).as_bytes()),
             (Value::Float(x), _) => out.extend(text::of_float(*x).as_bytes()),
             (Value::Numeric(digits), _) => out.extend(digits.as_bytes()),
-            (Value::Text(json), Base::Json | Base::Jsonb) => {
+            (Value::Text(json), Base::Jsonb) => {
                 out.extend(print_json(json).ok_or_else(|| invalid(base))?.as_bytes());
             }
             (Value::Text(text), _) => out.extend(text.as_bytes()),
@@ -119,18 +131,45 @@ impl<'a> Value<'a> {
             }
             (Value::Interval(interval), _) => write!(out, "{interval}")?,
             (Value::List(elements), _) => {
-                let print = |value: &Value<'_>| {
-                    let mut text = Vec::new();
-                    value.write_text(base, zone, &mut text)?;
-                    Ok(String::from_utf8(text).expect("the text format is UTF-8"))
-                };
-                let texts = elements.iter().map(|value| value.as_ref().map(print).transpose());
-                let texts = texts.collect::<SqlResult<Vec<_>>>()?;
+                let is_nested = self.dimensions()?.len() > 1;
+                let texts = texts(elements.iter().map(|value| (base, value)), zone)?;
                 let texts: Vec<_> = texts.iter().map(Option::as_deref).collect();
-                out.extend(text::of_array(&texts).as_bytes());
+                let array =
+                    if is_nested { text::of_arrays(&texts) } else { Some(text::of_array(&texts)) };
+                out.extend(array.ok_or_else(ragged)?.as_bytes());
+            }
+            (Value::Row(fields), _) => {
+                let texts = texts(fields.iter().map(|(ty, value)| (ty.base, value)), zone)?;
+                let texts: Vec<_> = texts.iter().map(Option::as_deref).collect();
+                out.extend(text::of_row(&texts).as_bytes());
             }
         }
         Ok(())
+    }
+
+    /// The length of each dimension of an array. Any other value has none.
+    fn dimensions(&self) -> SqlResult<Vec<usize>> {
+        let Value::List(elements) = self else { return Ok(Vec::new()) };
+        let of = |element: &Option<Value<'_>>| {
+            element.as_ref().map_or(Ok(Vec::new()), Value::dimensions)
+        };
+        let inner = elements.first().map_or(Ok(Vec::new()), of)?;
+        for element in elements {
+            if of(element)? != inner || inner.contains(&0) {
+                return Err(ragged());
+            }
+        }
+        Ok([vec![elements.len()], inner].concat())
+    }
+
+    /// Appends the elements of all dimensions.
+    fn flatten<'v>(elements: &'v [Option<Value<'a>>], out: &mut Vec<Option<&'v Value<'a>>>) {
+        for element in elements {
+            match element {
+                Some(Value::List(inner)) => Value::flatten(inner, out),
+                other => out.push(other.as_ref()),
+            }
+        }
     }
 
     pub fn write_binary(&self, base: Base, out: &mut Vec<u8>) -> SqlResult<()> {
@@ -163,21 +202,51 @@ impl<'a> Value<'a> {
                 out.put_i32(*days as i32);
                 out.put_i32(*months as i32);
             }
-            (Value::List(elements), _) => {
-                let has_null = elements.iter().any(Option::is_none);
-                let header = [!elements.is_empty(), has_null].map(u32::from);
-                let bounds = (!elements.is_empty()).then_some([elements.len() as u32, 1]);
-                let words = header.into_iter().chain([PgType::from(base).oid()]);
-                words.chain(bounds.into_iter().flatten()).for_each(|word| out.put_u32(word));
+            (Value::List(nested), _) => {
+                let mut elements = Vec::new();
+                Value::flatten(nested, &mut elements);
+                let dimensions = if nested.is_empty() { Vec::new() } else { self.dimensions()? };
+
+                out.put_u32(dimensions.len() as u32);
+                out.put_u32(elements.iter().any(Option::is_none).into());
+                out.put_u32(PgType::from(base).oid());
+                for length in dimensions {
+                    out.put_u32(length as u32);
+                    out.put_u32(1);
+                }
                 for element in elements {
-                    write_field(element.as_ref(), out, &|value, out| {
-                        value.write_binary(base, out)
+                    write_field(element, out, &|value, out| value.write_binary(base, out))?;
+                }
+            }
+            (Value::Row(fields), _) => {
+                out.put_u32(fields.len() as u32);
+                for (ty, value) in fields {
+                    out.put_u32(ty.oid());
+                    write_field(value.as_ref(), out, &|value, out| {
+                        value.write_binary(ty.base, out)
                     })?;
                 }
             }
         }
         Ok(())
     }
+}
+
+fn texts<'v, 'a: 'v>(
+    values: impl Iterator<Item = (Base, &'v Option<Value<'a>>)>,
+    zone: Zone,
+) -> SqlResult<Vec<Option<String>>> {
+    let print = |base, value: &Value<'_>| {
+        let mut text = Vec::new();
+        value.write_text(base, zone, &mut text)?;
+        Ok(String::from_utf8(text).expect("the text format is UTF-8"))
+    };
+    values.map(|(base, value)| value.as_ref().map(|value| print(base, value)).transpose()).collect()
+}
+
+fn ragged() -> SqlError {
+    let why = "the arrays in an array must have one length, and elements: select it with to_jsonb";
+    SqlError::new(SqlState::ArraySubscriptError, why)
 }
 
 type WriteValue<'a> = &'a dyn Fn(&Value<'_>, &mut Vec<u8>) -> SqlResult<()>;

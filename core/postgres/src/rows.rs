@@ -16,8 +16,8 @@ use wellhead_expr::{Type, chunk::Chunk};
 use wellhead_session::{Notice, Output, RowSink};
 use wellhead_sql::SqlType;
 use wellhead_sql::syntax::{CopyFormat, CopyOptions};
-use wellhead_sql::system::types::PgType;
-use wellhead_sql::system::types::{is_nested, pg_type};
+use wellhead_sql::system::types::{Base, PgType, is_nested, pg_type};
+use wellhead_sql::typing::postgres::{Modifier, Target};
 
 /// How often a statement looks for a disconnect.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -157,11 +157,14 @@ impl<'a> RowWriter<'a> {
             let is_untyped = matches!(&ty, SqlType::Null | SqlType::Opaque(_))
                 || chunk.columns[at].null_count() == chunk.len() && ty == SqlType::Json;
             let promised = &self.layout.fields[at];
-            if !is_untyped && pg_type(&ty.clone().into()).widest() != promised.ty.widest()
+            let is_jsonb = promised.ty == Base::Jsonb.into();
+            let modifier = if is_jsonb { Modifier::None } else { Modifier::Composite };
+            let found = pg_type(&Target { ty: ty.clone(), modifier });
+            if !is_untyped && found.widest() != promised.ty.widest()
                 || promised.checks_name && promised.name != stored.name
             {
                 Err(SqlError::changed_result())
-            } else if is_nested(&ty) {
+            } else if is_jsonb && is_nested(&ty) {
                 let json = Bound::new(&col(&stored.name).cast(Type::Json), &chunk.schema)?;
                 Ok((json.eval(chunk)?, SqlType::Json))
             } else {

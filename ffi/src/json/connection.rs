@@ -61,7 +61,7 @@ fn append_rows(chunk: &Chunk, types: &[SqlType], out: &mut Vec<u8>) -> Result<()
         (chunk.schema.fields().to_vec(), chunk.columns.clone());
     for ((field, column), ty) in fields.iter_mut().zip(&mut columns).zip(types) {
         match field.ty {
-            Type::Float if *ty != SqlType::Float => continue,
+            Type::Float if !ty.is_float() => continue,
             Type::Float | Type::Decimal { .. } | Type::Numeric => {
                 let text = col(&field.name).cast(Type::String);
                 *column = Bound::new(&text, &chunk.schema)?.eval(chunk)?;

@@ -172,7 +172,9 @@ fn with_arrow_types(chunk: &Chunk, types: &[SqlType]) -> Result<RecordBatch> {
     let (mut fields, mut columns) = (chunk.schema.arrow().fields().to_vec(), chunk.columns.clone());
     for (at, (field, ty)) in chunk.schema.fields().iter().zip(types).enumerate() {
         let physical = match ty {
-            SqlType::SmallInt | SqlType::Integer | SqlType::Numeric => columns[at].clone(),
+            SqlType::SmallInt | SqlType::Integer | SqlType::Real | SqlType::Numeric => {
+                columns[at].clone()
+            }
             SqlType::Date => {
                 Bound::new(&col(&field.name).cast(Type::Timestamp), &chunk.schema)?.eval(chunk)?
             }

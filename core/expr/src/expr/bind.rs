@@ -110,7 +110,9 @@ fn bind(expr: &Expr, schema: &Schema, depth: usize) -> Result<TypedNode> {
                 "now() and proctime() are not available here: select the processing time in a SQL \
                  query over a stream, or use _timestamp for the row's event time",
             )),
-            _ if let Some((operator, operands)) = functions::checked_call(expr) => {
+            _ if let Some((operator, operands)) = functions::checked_call(expr)
+                && name != functions::CHECK_FLOAT =>
+            {
                 let check = functions::find(name)?;
                 let list = vec![call(functions::find(operator)?, operands, schema, depth)?];
                 bind_function(check, Args { function: check.name, list, source: &[] })

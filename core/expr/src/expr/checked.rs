@@ -4,6 +4,7 @@ use super::cast::write_value;
 use super::eval::{Kernel, Value, nulls};
 use crate::failures::{self, FailureKind};
 use crate::numeric;
+use crate::postgres::time_template::has_only_large_numbers;
 use crate::types::Type;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type};
@@ -132,15 +133,27 @@ impl Check {
             (Fallible::Cast(_), _) => return SqlState::NumericValueOutOfRange,
         };
 
+        let text = |at: usize| {
+            let arg = args.get(at)?;
+            Some(arg.array().as_string_opt::<i32>()?.value(arg.index(row)))
+        };
         match function {
             "ln" | "log" | "log10" | "log2" => SqlState::InvalidArgumentForLogarithm,
             "sqrt" | "pow" | "power" => SqlState::InvalidArgumentForPowerFunction,
-            "sin" | "cos" | "tan" | "cot" | "asin" | "acos" | "factorial" => {
+            "sin" | "cos" | "tan" | "cot" | "asin" | "acos" | "acosh" | "atanh" | "factorial" => {
                 SqlState::NumericValueOutOfRange
             }
             "width_bucket" => SqlState::InvalidArgumentForWidthBucketFunction,
             "make_date" | "make_time" | "make_timestamp" => SqlState::DatetimeFieldOverflow,
-            "to_timestamp" | "parse_timestamp" => SqlState::InvalidDatetimeFormat,
+            "to_timestamp" | "parse_by_template"
+                if text(0).zip(text(1)).is_some_and(|(a, b)| has_only_large_numbers(a, b)) =>
+            {
+                SqlState::DatetimeFieldOverflow
+            }
+            "to_timestamp" | "parse_by_template" | "parse_timestamp" => {
+                SqlState::InvalidDatetimeFormat
+            }
+            "get_byte" | "set_byte" | "arrays_text" | "json_zip" => SqlState::ArraySubscriptError,
             "pattern" | "similar" | "regexp_replace" => SqlState::InvalidRegularExpression,
             "substring" => SqlState::SubstringError,
             "varchar" => SqlState::StringDataRightTruncation,
@@ -190,6 +203,7 @@ pub fn invalid_text_state(type_name: &str, text: &str) -> SqlState {
         "numeric" | "decimal" if text.parse::<f64>().is_ok_and(f64::is_finite) => {
             SqlState::NumericValueOutOfRange
         }
+        "real" | "double" if text.parse::<f64>().is_ok() => SqlState::NumericValueOutOfRange,
         "bytea" if text.starts_with("\\x") => SqlState::InvalidParameterValue,
         _ => SqlState::InvalidTextRepresentation,
     }

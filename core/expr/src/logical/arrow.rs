@@ -166,7 +166,8 @@ fn export_scalars(ty: &SqlType, array: &ArrayRef) -> Result<ArrayRef> {
         SqlType::Date => Arc::new(millis(array)?.try_unary::<_, Date32Type, _>(|ms| {
             i32::try_from(ms.div_euclid(DAY_MS)).map_err(|_| invalid(&ms.to_string()))
         })?),
-        SqlType::PgUuid => array.clone(),
+        SqlType::PgUuid | SqlType::PgJson => array.clone(),
+        SqlType::Real => cast(array, &DataType::Float32)?,
         SqlType::Numeric => numeric::export(array),
         SqlType::SmallInt => cast(array, &DataType::Int16)?,
         SqlType::Integer => cast(array, &DataType::Int32)?,

@@ -28,6 +28,8 @@ pub enum SqlType {
     /// Its `integer`, likewise with 32 bits.
     Integer,
     Float,
+    /// PostgreSQL's `real`: the float with the digits of an `f32`, as a record has it.
+    Real,
     Decimal {
         precision: u8,
         scale: u8,
@@ -37,7 +39,10 @@ pub enum SqlType {
     String,
     Bytes,
     Timestamp,
+    /// `jsonb`, whose text may have any layout.
     Json,
+    /// PostgreSQL's `json`, whose text is its value.
+    PgJson,
     /// A timestamp at midnight.
     Date,
     /// A string in the form of [`time::format`], which sorts by time.
@@ -86,7 +91,7 @@ impl SqlType {
         replace(self).unwrap_or_else(|| match self {
             SqlType::Bool => Type::Bool,
             SqlType::Int | SqlType::SmallInt | SqlType::Integer | SqlType::Duration => Type::Int,
-            SqlType::Float | SqlType::FractionalDuration => Type::Float,
+            SqlType::Float | SqlType::Real | SqlType::FractionalDuration => Type::Float,
             &SqlType::Decimal { precision, scale } => Type::Decimal { precision, scale },
             SqlType::String | SqlType::Time | SqlType::Interval => Type::String,
             SqlType::PgInterval | SqlType::PgUuid => Type::String,
@@ -96,7 +101,7 @@ impl SqlType {
             SqlType::Bytes => Type::Bytes,
             SqlType::Numeric => Type::Numeric,
             SqlType::Timestamp | SqlType::Date => Type::Timestamp,
-            SqlType::Json => Type::Json,
+            SqlType::Json | SqlType::PgJson => Type::Json,
             SqlType::List(of) => Type::List(child(of)),
             SqlType::Struct(members) => {
                 Type::Struct(members.iter().map(|(n, ty)| Field::new(n, *child(ty))).collect())
@@ -134,6 +139,7 @@ impl SqlType {
             SqlType::Date | SqlType::Time | SqlType::Interval => false,
             SqlType::Duration | SqlType::FractionalDuration | SqlType::Numeric => false,
             SqlType::PgInterval | SqlType::PgUuid | SqlType::SmallInt | SqlType::Integer => false,
+            SqlType::Real | SqlType::PgJson => false,
             SqlType::List(of) => of.is_physical(),
             SqlType::Map(key, value) => key.is_physical() && value.is_physical(),
             SqlType::Struct(members) => members.iter().all(|(_, ty)| ty.is_physical()),
@@ -143,25 +149,42 @@ impl SqlType {
 
     pub fn is_numeric(&self) -> bool {
         self.is_integer()
-            || matches!(self, SqlType::Float | SqlType::Decimal { .. } | SqlType::Numeric)
+            || self.is_float()
+            || matches!(self, SqlType::Decimal { .. } | SqlType::Numeric)
+    }
+
+    pub fn is_float(&self) -> bool {
+        matches!(self, SqlType::Float | SqlType::Real)
+    }
+
+    pub fn is_json(&self) -> bool {
+        matches!(self, SqlType::Json | SqlType::PgJson)
     }
 
     pub fn is_integer(&self) -> bool {
         matches!(self, SqlType::SmallInt | SqlType::Integer | SqlType::Int)
     }
 
-    /// The type with `bigint` for its narrower integers, at any depth.
+    /// The type with one kind each of integer, float and JSON, at any depth.
     pub fn widened(&self) -> SqlType {
-        match self {
+        self.map_scalars(&|ty| match ty {
             SqlType::SmallInt | SqlType::Integer => SqlType::Int,
-            SqlType::List(of) => SqlType::List(Box::new(of.widened())),
-            SqlType::Struct(members) => SqlType::Struct(
-                members.iter().map(|(name, ty)| (name.clone(), ty.widened())).collect(),
-            ),
-            SqlType::Map(key, value) => {
-                SqlType::Map(Box::new(key.widened()), Box::new(value.widened()))
-            }
+            SqlType::Real => SqlType::Float,
+            SqlType::PgJson => SqlType::Json,
             other => other.clone(),
+        })
+    }
+
+    /// Replaces each type that has no parts.
+    pub fn map_scalars(&self, replace: &dyn Fn(&SqlType) -> SqlType) -> SqlType {
+        let part = |ty: &SqlType| ty.map_scalars(replace);
+        match self {
+            SqlType::List(of) => SqlType::List(Box::new(part(of))),
+            SqlType::Struct(members) => {
+                SqlType::Struct(members.iter().map(|(name, ty)| (name.clone(), part(ty))).collect())
+            }
+            SqlType::Map(key, value) => SqlType::Map(Box::new(part(key)), Box::new(part(value))),
+            scalar => replace(scalar),
         }
     }
 }

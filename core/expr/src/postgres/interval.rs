@@ -226,7 +226,9 @@ pub(crate) fn has_only_large_numbers(text: &str) -> bool {
     let mut small: Vec<char> =
         text.chars().map(|c| if c.is_ascii_digit() { '1' } else { c }).collect();
     small.dedup_by(|a, b| *a == '1' && *b == '1');
-    Interval::parse(&String::from_iter(small)).is_some()
+    let is_iso_with_numbers_alone = |c: &char| "PT1-:.".contains(*c);
+    small.first() == Some(&'P') && small.iter().all(is_iso_with_numbers_alone)
+        || Interval::parse(&String::from_iter(small)).is_some()
 }
 
 /// Takes the leading characters that match, and the spaces and commas after them.

@@ -256,7 +256,7 @@ fn key_order(a: &str, b: &str) -> Ordering {
 }
 
 /// A negative index counts from the end.
-fn index(len: usize, n: i64) -> Option<usize> {
+pub(crate) fn index(len: usize, n: i64) -> Option<usize> {
     usize::try_from(if n < 0 { n + len as i64 } else { n }).ok().filter(|at| *at < len)
 }
 

@@ -3,11 +3,12 @@
 //! A time is a number of microseconds since 1970. A local time is represented like an instant, as
 //! the one at which a UTC clock shows it. `expr::functions::postgres` makes kernels of all this.
 
+pub mod identifier;
 pub mod interval;
 pub(crate) mod json;
 mod named_month;
 pub(crate) mod number_template;
-pub(crate) mod pattern;
+pub mod pattern;
 pub mod text;
 pub mod time_template;
 pub mod timestamp;

@@ -1,6 +1,6 @@
 //! Reads times whose month is a name, as in the logs of web servers and in mail headers.
 
-use super::timestamp::{midnight, number, parse_clock, written_zone};
+use super::timestamp::{full_year, midnight, number, parse_clock, written_zone};
 use super::zone::Zone;
 
 #[rustfmt::skip]
@@ -22,7 +22,7 @@ struct Fields {
 }
 
 /// Parses `Mar 2, 2026`, `Mon Mar 02 04:47:44 2026`, `Mon, 2 Mar 2026 10:05:03 +0100` or
-/// `02/Mar/2026:10:05:03 +0100`. A year has four digits, so it is never mistaken for a day.
+/// `02/Mar/2026:10:05:03 +0100`. A year of two digits follows the day.
 pub(super) fn parse(text: &str) -> Option<(i64, Option<Zone>)> {
     let mut fields = Fields::default();
     let mut rest = text;
@@ -50,7 +50,10 @@ impl Fields {
             return set(&mut self.clock, clock).map(|()| rest);
         }
         if matches!(digits.len(), 1 | 2) {
-            set(&mut self.day, number(digits)?)?;
+            match self.day {
+                None => self.day = Some(number(digits)?),
+                Some(_) => set(&mut self.year, full_year(digits)?)?,
+            }
             return Some(self.after_date_field(after_digits));
         }
         if let Some(month) = position(&MONTHS, word) {

@@ -57,7 +57,7 @@ proptest! {
     ) {
         let _ = (text::parse_array(&input), text::parse_bytes(&input), text::parse_uuid(&input));
         let _ = (text::format(&input, &[Some("a"), None]), number_template::format(&n, &input));
-        let _ = (pattern::translate(&input, ""), pattern::of_similar(&input));
+        let _ = (number_template::parse(&n, &input), pattern::translate(&input, "|x"), pattern::of_similar(&input));
         if let Some(json) = Json::parse(&input) {
             let printed = json.to_json(Layout::Line);
             let again = Json::parse(&printed).map(|json| json.to_json(Layout::Line));

@@ -18,6 +18,9 @@ const FIELDS: &[&str] = &[
     "SS", "TZH", "TZM", "TZ", "US", "WW", "W", "Y,YYY", "YYYY", "YYY", "YY", "Y",
 ];
 
+const ROMAN_MONTHS: [&str; 12] =
+    ["I", "II", "III", "IV", "V", "VI", "VII", "VIII", "IX", "X", "XI", "XII"];
+
 enum Piece<'a> {
     Literal(&'a str),
     Field(Field<'a>),
@@ -35,6 +38,11 @@ struct Field<'a> {
 fn pieces(mut rest: &str) -> Vec<Piece<'_>> {
     let mut all = Vec::new();
     while let Some(first) = rest.chars().next() {
+        if first == '"' {
+            rest = take_quoted(&rest[1..], &mut all);
+            continue;
+        }
+
         let unprefixed =
             ["FM", "fm", "TM", "tm"].iter().find_map(|prefix| rest.strip_prefix(prefix));
         let text = unprefixed.unwrap_or(rest);
@@ -62,7 +70,6 @@ fn pieces(mut rest: &str) -> Vec<Piece<'_>> {
         } else {
             let literal;
             (literal, rest) = match first {
-                '"' => rest[1..].split_once('"').unwrap_or((&rest[1..], "")),
                 '\\' if rest[1..].starts_with('"') => rest[1..].split_at(1),
                 _ => rest.split_at(first.len_utf8()),
             };
@@ -70,6 +77,20 @@ fn pieces(mut rest: &str) -> Vec<Piece<'_>> {
         }
     }
     all
+}
+
+/// Takes the text up to a closing quote, and returns what follows. A backslash keeps the next
+/// character.
+fn take_quoted<'a>(mut rest: &'a str, all: &mut Vec<Piece<'a>>) -> &'a str {
+    let mut from = 0;
+    loop {
+        let end = rest[from..].find(['"', '\\']).map_or(rest.len(), |at| from + at);
+        all.push(Piece::Literal(&rest[..end]));
+        let Some(escaped) = rest[end..].strip_prefix('\\') else {
+            return rest[end..].trim_prefix('"');
+        };
+        (rest, from) = (escaped, escaped.ceil_char_boundary(1));
+    }
 }
 
 /// Only an instant has a zone.
@@ -101,7 +122,13 @@ pub fn format(time: i64, zone: Option<Zone>, template: &str) -> Option<String> {
             "D" => f.number(part("dow")? + 1, 1),
             "ID" => f.number(part("isodow")?, 1),
             "J" => f.number(days + JULIAN_EPOCH, 1),
+            "IDDD" => f.number((part("week")? - 1) * 7 + part("isodow")?, 3),
+            "RM" => {
+                let roman = ROMAN_MONTHS[part("month")? as usize - 1];
+                f.cased(&format!("{roman:0$}", if f.is_padded { 4 } else { 0 }))
+            }
             "AD" | "BC" => f.cased("AD"),
+            "A.D." | "B.C." => f.cased("A.D."),
             "TZ" => f.cased(&zone.map_or(Some(String::new()), |zone| zone.abbreviation(time))?),
             "OF" if f.is_padded => offset_text(local - time, false),
             "TZH" => offset_text(local - time, true)[..3].to_owned(),
@@ -130,14 +157,18 @@ fn write(template: &str, value: &dyn Fn(&Field<'_>) -> Option<String>) -> Option
     pieces(template).into_iter().map(text).collect()
 }
 
+pub(super) fn ordinal_suffix(n: i64) -> &'static str {
+    match (n % 100 / 10, n % 10) {
+        (1, _) | (_, 0 | 4..) => "th",
+        (_, 1) => "st",
+        (_, 2) => "nd",
+        _ => "rd",
+    }
+}
+
 impl Field<'_> {
     fn number(&self, n: i64, digits: usize) -> String {
-        let ordinal = match (n % 100 / 10, n % 10) {
-            (1, _) | (_, 0 | 4..) => "th",
-            (_, 1) => "st",
-            (_, 2) => "nd",
-            _ => "rd",
-        };
+        let ordinal = ordinal_suffix(n);
         let suffix = match self.suffix {
             Some("TH") => ordinal.to_uppercase(),
             suffix => suffix.map_or("", |_| ordinal).to_owned(),
@@ -228,6 +259,14 @@ pub fn parse(text: &str, template: &str) -> Option<(i64, Option<i64>)> {
 
     let offset = parsed.offset.map(|offset| if parsed.is_west { -offset } else { offset });
     Some((parsed.date()? + parsed.hour()? * HOUR + parsed.within_hour, offset))
+}
+
+/// Whether the size of its numbers is all that keeps a text from matching a template.
+pub(crate) fn has_only_large_numbers(text: &str, template: &str) -> bool {
+    let mut small: Vec<char> =
+        text.chars().map(|c| if c.is_ascii_digit() { '1' } else { c }).collect();
+    small.dedup_by(|a, b| *a == '1' && *b == '1');
+    !template.contains("HH12") && parse(&String::from_iter(small), template).is_some()
 }
 
 /// What the fields of a text have given. Times are in microseconds.

@@ -46,17 +46,52 @@ pub fn parse(text: &str) -> Option<(i64, Option<Zone>)> {
 /// Parses `2024-02-29`, `2024/2/29`, `2024.02.29` or `20240229`, then an optional time of day and
 /// zone.
 fn parse_numeric(text: &str) -> Option<(i64, Option<Zone>)> {
-    let (date, rest) = text.split_at(text.find([' ', 'T', 't', 'Z', '+']).unwrap_or(text.len()));
-    let mut fields = date.split(['-', '/', '.']);
-    let day = match [(); 4].map(|()| fields.next()) {
+    parse_with(text, |fields| match fields {
         [Some(year), Some(month), Some(day), None] if year.len() == 4 => {
-            midnight(number(year)?, number(month)?, number(day)?)?
+            midnight(number(year)?, number(month)?, number(day)?)
         }
         [Some(all), None, ..] if all.len() == 8 => {
-            number(all).and_then(|n| midnight(n / 10_000, n / 100 % 100, n % 100))?
+            number(all).and_then(|n| midnight(n / 10_000, n / 100 % 100, n % 100))
         }
-        _ => return None,
-    };
+        _ => None,
+    })
+}
+
+/// Parses `2/29/2024`, `02-29-24` or `240229`, as PostgreSQL's casts do. A record cannot have
+/// these, since its producer may mean another order.
+pub(crate) fn parse_month_first(text: &str) -> Option<(i64, Option<Zone>)> {
+    parse_with(text.trim(), |fields| match fields {
+        [Some(month), Some(day), Some(year), None] if month.len() <= 2 => {
+            midnight(full_year(year)?, number(month)?, number(day)?)
+        }
+        [Some(all), None, ..] if all.len() == 6 => {
+            let n = number(all)?;
+            midnight(full_year(&all[..2])?, n / 100 % 100, n % 100)
+        }
+        _ => None,
+    })
+}
+
+/// Two digits stand for a year from 1970 to 2069.
+pub(super) fn full_year(digits: &str) -> Option<i64> {
+    number(digits).map(|year| if digits.len() <= 2 { (year + 30) % 100 + 1970 } else { year })
+}
+
+/// A time of day, whose zone has no effect.
+pub(crate) fn parse_time(text: &str) -> Option<i64> {
+    let text = text.trim().trim_prefix(['T', 't']);
+    let (clock, zone) = parse_clock(text).or_else(|| parse_basic_clock(text))?;
+    (zone.is_empty() || !zone.contains('/') && written_zone(zone).is_some()).then_some(clock)
+}
+
+/// `read_date` gets the numbers of the date.
+fn parse_with(
+    text: &str,
+    read_date: fn([Option<&str>; 4]) -> Option<i64>,
+) -> Option<(i64, Option<Zone>)> {
+    let (date, rest) = text.split_at(text.find([' ', 'T', 't', 'Z', '+']).unwrap_or(text.len()));
+    let mut fields = date.split(['-', '/', '.']);
+    let day = read_date([(); 4].map(|()| fields.next()))?;
 
     let rest = rest.trim_prefix(['T', 't']).trim_start();
     let has_clock = rest.starts_with(|c: char| c.is_ascii_digit());
@@ -197,7 +232,7 @@ pub fn unit(text: &str) -> Option<&'static str> {
 }
 
 /// The length of a unit up to a day.
-pub(crate) fn unit_length(unit: &str) -> Option<i64> {
+pub fn unit_length(unit: &str) -> Option<i64> {
     let units = ["microsecond", "millisecond", "second", "minute", "hour", "day"];
     Some([1, 1000, SECOND, MINUTE, HOUR, DAY][units.iter().position(|u| *u == unit)?])
 }

@@ -5,16 +5,20 @@ use crate::calendar::{date_of, days_of};
 use crate::expr::zone::Zone as Rules;
 use chrono_tz::TZ_VARIANTS;
 
-const HOUR_MS: i64 = 3_600_000;
+const HOUR_MS: f64 = 3_600_000.0;
 /// The zone database lists changes up to this year.
 const LAST_LISTED_YEAR: i64 = 2099;
 
 /// PostgreSQL reads these as fixed offsets, in hours, even where a zone has the same name.
 #[rustfmt::skip]
-const ABBREVIATIONS: [(&str, i64); 19] = [
-    ("UTC", 0), ("GMT", 0), ("Z", 0), ("WET", 0), ("BST", 1), ("CET", 1), ("CEST", 2), ("EET", 2),
-    ("EEST", 3), ("JST", 9), ("EDT", -4), ("EST", -5), ("CDT", -5), ("CST", -6), ("MDT", -6),
-    ("MST", -7), ("PDT", -7), ("PST", -8), ("HST", -10),
+const ABBREVIATIONS: &[(&str, f64)] = &[
+    ("UTC", 0.0), ("UT", 0.0), ("GMT", 0.0), ("Z", 0.0), ("WET", 0.0), ("BST", 1.0), ("CET", 1.0),
+    ("MET", 1.0), ("WAT", 1.0), ("CEST", 2.0), ("MEST", 2.0), ("EET", 2.0), ("SAST", 2.0),
+    ("EEST", 3.0), ("EAT", 3.0), ("PKT", 5.0), ("HKT", 8.0), ("AWST", 8.0), ("JST", 9.0),
+    ("KST", 9.0), ("ACST", 9.5), ("AEST", 10.0), ("ACDT", 10.5), ("AEDT", 11.0), ("NZST", 12.0),
+    ("NZDT", 13.0), ("NDT", -2.5), ("ADT", -3.0), ("BRT", -3.0), ("NST", -3.5), ("AST", -4.0),
+    ("EDT", -4.0), ("EST", -5.0), ("CDT", -5.0), ("CST", -6.0), ("MDT", -6.0), ("MST", -7.0),
+    ("PDT", -7.0), ("PST", -8.0), ("AKDT", -8.0), ("AKST", -9.0), ("HST", -10.0),
 ];
 
 #[derive(Clone, Copy)]
@@ -27,7 +31,7 @@ impl Zone {
     /// are west of Greenwich.
     pub fn parse(text: &str) -> Option<Zone> {
         if let Some((_, hours)) = ABBREVIATIONS.iter().find(|a| a.0.eq_ignore_ascii_case(text)) {
-            return Some(Zone(Rules::Fixed { offset_ms: hours * HOUR_MS }));
+            return Some(Zone(Rules::Fixed { offset_ms: (hours * HOUR_MS) as i64 }));
         }
         if text.contains('/') {
             let any_case = || TZ_VARIANTS.into_iter().find(|z| z.name().eq_ignore_ascii_case(text));

@@ -88,6 +88,8 @@ impl SqlType {
             ["pg_uuid"] => SqlType::PgUuid,
             ["pg_smallint"] => SqlType::SmallInt,
             ["pg_integer"] => SqlType::Integer,
+            ["pg_real"] => SqlType::Real,
+            ["pg_json"] => SqlType::PgJson,
             ["date"] => SqlType::Date,
             ["time"] | ["time", "without", "time", "zone"] => SqlType::Time,
             ["timestamptz" | "timestamp_ntz"]
@@ -154,6 +156,8 @@ impl fmt::Display for SqlType {
             SqlType::PgUuid => f.write_str("pg_uuid"),
             SqlType::SmallInt => f.write_str("pg_smallint"),
             SqlType::Integer => f.write_str("pg_integer"),
+            SqlType::Real => f.write_str("pg_real"),
+            SqlType::PgJson => f.write_str("pg_json"),
             SqlType::List(of) => write!(f, "list<{of}>"),
             SqlType::Struct(members) => write_struct(members, f),
             SqlType::Map(key, value) => write!(f, "map<{key}, {value}>"),

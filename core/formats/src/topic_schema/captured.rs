@@ -98,7 +98,8 @@ fn type_of(schema: &Value) -> SqlType {
         (_, "int8" | "int16") => SqlType::SmallInt,
         (_, "int32") => SqlType::Integer,
         (_, "int64") => SqlType::Int,
-        (_, "float" | "double") => SqlType::Float,
+        (_, "float") => SqlType::Real,
+        (_, "double") => SqlType::Float,
         (_, "bytes") => SqlType::Bytes,
         (_, "array") => SqlType::List(Box::new(type_of(&schema["items"]))),
         (_, "map") if schema["keys"]["type"] == "string" => {

@@ -36,7 +36,7 @@ impl ParquetFile {
             let column = stored(&new_empty_array(f.data_type()), ty)?;
             let field = Field::new(f.name(), column.data_type().clone(), true);
             let json = [(EXTENSION.to_owned(), JSON.to_owned())];
-            Ok(if *ty == SqlType::Json { field.with_metadata(json) } else { field })
+            Ok(if ty.is_json() { field.with_metadata(json) } else { field })
         };
         let fields = batches.fields().iter().zip(&types).map(field).collect::<Result<Vec<_>>>()?;
         let schema = Arc::new(Schema::new(fields));
@@ -67,9 +67,11 @@ impl FileEncoder for ParquetFile {
 fn stored(column: &ArrayRef, ty: &SqlType) -> Result<ArrayRef> {
     match ty {
         // Parquet's own intervals cannot be negative, so these stay text.
-        SqlType::Interval | SqlType::PgInterval | SqlType::Json => to_physical(column, ty),
+        SqlType::Interval | SqlType::PgInterval | SqlType::Json | SqlType::PgJson => {
+            to_physical(column, ty)
+        }
         SqlType::PgTimestampTz => to_physical(column, ty),
-        SqlType::List(of) if **of == SqlType::Json => to_physical(column, ty),
+        SqlType::List(of) if of.is_json() => to_physical(column, ty),
         _ if needs_export(column.data_type(), ty) => ty.export_to_file(&to_physical(column, ty)?),
         _ => Ok(column.clone()),
     }

@@ -130,7 +130,15 @@ impl Translator<'_> {
             }
             _ => {
                 let value = self.physical(value, &input.into())?.cast(&result.arrow());
-                of(&name.replace("mean", "avg").replace("variance", "var"), &value)
+                let native = of(&name.replace("mean", "avg").replace("variance", "var"), &value);
+                if matches!(name, "var_pop" | "stddev_pop") {
+                    // DataFusion's result is 0 for one value, also if that is not finite.
+                    let spread = self.add_call(calls, &native);
+                    let greatest = self.add_call(calls, &of("max", &value)).sql;
+                    let sql = format!("({} + ({greatest} - {greatest}))", spread.sql);
+                    return Ok(spread.with_sql(sql));
+                }
+                native
             }
         };
 

@@ -6,6 +6,7 @@ use super::rows::{Rows, clause};
 use super::scalar::order_by;
 use super::value::{Value, list};
 use arrow_schema::DataType;
+use std::collections::HashMap;
 use wellhead_base::Result;
 use wellhead_expr::expr::{Expr, Scalar};
 use wellhead_sql::plan::{Frame, FrameBound, FrameUnits, WindowCall, WindowFunction as Function};
@@ -13,8 +14,9 @@ use wellhead_sql::plan::{Frame, FrameBound, FrameUnits, WindowCall, WindowFuncti
 impl Translator<'_> {
     pub fn window_calls(&mut self, rows: &mut Rows, windows: &[WindowCall]) -> Result<()> {
         let mut calls = Calls::default();
+        let mut computed = HashMap::new();
         for window in windows {
-            let value = self.over(rows, window).and_then(|over| {
+            let value = self.over(rows, window, &mut computed).and_then(|over| {
                 calls.over = Some(over);
                 self.window_call(window, &mut calls)
             });
@@ -26,7 +28,14 @@ impl Translator<'_> {
         Ok(())
     }
 
-    fn over(&mut self, rows: &mut Rows, window: &WindowCall) -> Result<Over> {
+    /// `computed` has the column of each sort key by its text. DataFusion panics if it takes a
+    /// common expression out of some keys, but not of their copies.
+    fn over(
+        &mut self,
+        rows: &mut Rows,
+        window: &WindowCall,
+        computed: &mut HashMap<String, Value>,
+    ) -> Result<Over> {
         let Frame { units, start, end } = &window.frame;
         let mut partition = self.scalars(&window.partition_by)?;
         partition.retain(|value| value.constant.is_none());
@@ -45,7 +54,11 @@ impl Translator<'_> {
             } else if is_distance && !matches!(value.ty, DataType::Timestamp(..)) {
                 value = self.physical(&value, &self.type_of(&key.expr)?.into())?;
             }
-            keys.push(if value.constant.is_some() { self.add_column(rows, value) } else { value });
+            if !value.sql.starts_with('"') {
+                let column = computed.entry(value.sql.clone());
+                value = column.or_insert_with(|| self.add_column(rows, value)).clone();
+            }
+            keys.push(value);
         }
 
         let is_time = is_distance && keys.iter().any(|key| key.ty.is_temporal());

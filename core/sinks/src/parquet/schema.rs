@@ -30,7 +30,9 @@ pub fn convert(array: &ArrayRef, leaves: &mut Leaves<'_>) -> Result<ArrayRef> {
         let day = |ms: i64| ms.div_euclid(DAY_MS).clamp(i32::MIN.into(), i32::MAX.into()) as i32;
         return Ok(match leaves.next() {
             Some(SqlType::Timestamp) => Arc::new(times().clone().with_timezone("UTC")),
-            Some(ty @ (SqlType::SmallInt | SqlType::Integer | SqlType::Numeric)) => ty
+            Some(
+                ty @ (SqlType::SmallInt | SqlType::Integer | SqlType::Real | SqlType::Numeric),
+            ) => ty
                 .export_to_file(array)
                 .map_err(|e| ParquetError::General(e.message().to_owned()))?,
             Some(SqlType::Date) => Arc::new(times().unary::<_, Date32Type>(day)),
@@ -63,7 +65,7 @@ fn annotate_json(node: &TypePtr, leaves: &mut Leaves<'_>) -> Result<TypePtr> {
         let fields = fields.iter().map(|f| annotate_json(f, leaves)).collect::<Result<_>>()?;
         return Ok(Arc::new(Type::GroupType { basic_info: basic_info.clone(), fields }));
     }
-    if leaves.next() != Some(&SqlType::Json) {
+    if !leaves.next().is_some_and(SqlType::is_json) {
         return Ok(node.clone());
     }
     Type::primitive_type_builder(node.name(), PhysicalType::BYTE_ARRAY)

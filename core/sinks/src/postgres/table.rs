@@ -257,6 +257,8 @@ pub fn column_type(ty: &SqlType) -> String {
         SqlType::Integer => "integer",
         SqlType::Int | SqlType::Duration => "bigint",
         SqlType::PgUuid => "uuid",
+        SqlType::Real => "real",
+        SqlType::PgJson => "json",
         SqlType::Float | SqlType::FractionalDuration => "double precision",
         SqlType::Decimal { precision, scale } => &format!("numeric({precision},{scale})"),
         SqlType::Numeric => "numeric",

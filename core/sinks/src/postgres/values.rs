@@ -38,9 +38,13 @@ pub fn write(ty: &SqlType, syntax: &Syntax, column: &ArrayRef, row: usize, out: 
 
     match (ty, syntax) {
         _ if column.is_null(row) => out.extend_from_slice(b"null"),
-        (SqlType::Float, _) if !float().is_finite() => write_json_text(&float().to_string(), out),
+        (SqlType::Float | SqlType::Real, _) if !float().is_finite() => {
+            write_json_text(&float().to_string(), out)
+        }
         // This has no exponent, and no fraction if the number is whole.
-        (SqlType::Float, Syntax::Integer) => write_json_text(&float().to_string(), out),
+        (SqlType::Float | SqlType::Real, Syntax::Integer) => {
+            write_json_text(&float().to_string(), out)
+        }
         (SqlType::Decimal { scale: scale @ 1.., .. }, Syntax::Integer) => {
             plain(out);
             let fraction = out.len() - usize::from(*scale);
@@ -153,7 +157,7 @@ pub fn is_unavailable(ty: &SqlType, column: &ArrayRef, row: usize) -> bool {
     };
     match ty {
         _ if column.is_null(row) => false,
-        SqlType::String | SqlType::Json => {
+        SqlType::String | SqlType::Json | SqlType::PgJson => {
             column.as_string::<i32>().value(row).trim_matches('"') == UNAVAILABLE
         }
         SqlType::Bytes => column.as_binary::<i32>().value(row) == UNAVAILABLE.as_bytes(),

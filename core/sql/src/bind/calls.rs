@@ -280,7 +280,18 @@ impl Binder<'_> {
             .iter_mut()
             .for_each(|key| key.expr = typing::sort_key(typed(&key.expr)).expr);
 
-        let value = bound.args.first().map(typed);
+        let mut value = bound.args.first().map(typed);
+        if bound.distinct || bound.function == "count_distinct" {
+            let written = value.clone();
+            value = value.map(|value| self.canonical(value));
+            for key in &mut bound.order_by {
+                if let Some((written, value)) = written.as_ref().zip(value.as_ref())
+                    && key.expr == written.expr
+                {
+                    key.expr = value.expr.clone();
+                }
+            }
+        }
         let is_sum = bound.function.trim_end_matches("_distinct") == "sum";
         match value {
             Some(value) if is_sum && value.ty == SqlType::Int && self.postgres().is_some() => {

@@ -8,7 +8,7 @@ use super::parameters::ParameterTypes;
 use super::{Binder, Mode, RowScope, column_name};
 use crate::plan::{Body, BoundQuery, ColumnId, FromItem, Query, Source, TableOptions};
 use crate::syntax::{self, Action, Change, NewRows, Value, unnested};
-use crate::system::types::SystemType;
+use crate::system::types::{Base, SystemType, is_nested};
 use crate::typing::postgres::{Modifier, Target};
 use crate::{Catalog, Parameters, SqlType};
 use sqlparser::ast::{self, Expr as E, SelectItem};
@@ -94,6 +94,11 @@ impl Describer {
         let written = leading_items(query);
         let describe = |(at, id): (usize, &ColumnId)| {
             let column = &bound.columns[*id];
+            let is_row = column.system_type == Some(SystemType::Plain(Base::Record.into()));
+            if is_row || is_composite(&column.ty) && origin(&bound.query, *id).is_none() {
+                let composite = Target { ty: column.ty.clone(), modifier: Modifier::Composite };
+                return (column.name.clone(), composite);
+            }
             if let Some(SystemType::Plain(ty)) = column.system_type {
                 let named = Target { ty: column.ty.clone(), modifier: Modifier::Named(ty.base) };
                 return (column.name.clone(), named);
@@ -191,6 +196,22 @@ impl Describer {
     }
 }
 
+/// Whether it is made of `ROW(...)`, `json_each` or nested arrays, which PostgreSQL has types for.
+fn is_composite(ty: &SqlType) -> bool {
+    match ty {
+        SqlType::Struct(members) => {
+            let is_field = |(name, ty): &(String, SqlType)| {
+                let is_numbered = name.strip_prefix('f').is_some_and(|n| n.parse::<u32>().is_ok());
+                (is_numbered || members.len() == 2 && ["key", "value"].contains(&name.as_str()))
+                    && (!is_nested(ty) || is_composite(ty))
+            };
+            members.iter().all(is_field)
+        }
+        SqlType::List(of) => is_composite(of) || matches!(**of, SqlType::List(_)) && !is_nested(of),
+        _ => false,
+    }
+}
+
 fn narrowed(ty: &SqlType, narrow: Option<Target>) -> Target {
     let fits = |narrow: &Target| narrow.ty == *ty;
     narrow.filter(fits).unwrap_or_else(|| match ty {
@@ -200,9 +221,12 @@ fn narrowed(ty: &SqlType, narrow: Option<Target>) -> Target {
     })
 }
 
-/// The items of the outermost SELECT, up to the first `*`.
+/// The items of the outermost SELECT, up to the first `*`, or the first row of VALUES.
 fn leading_items(query: &syntax::Query) -> Vec<&E> {
     let ast::Statement::Query(tree) = &*query.tree else { return Vec::new() };
+    if let ast::SetExpr::Values(values) = &*tree.body {
+        return values.rows.first().map_or_default(|row| row.content.iter().collect());
+    }
     let items = tree.body.as_select().into_iter().flat_map(|select| &select.projection);
     let expressions = items.map_while(|item| match item {
         SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => Some(expr),

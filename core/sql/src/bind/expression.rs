@@ -1,8 +1,9 @@
 //! Binds scalar expressions: literals, casts, operators and row values.
 
+use super::naming::function_name;
 use super::{Binder, Mode, has_time_zone};
 use crate::SqlType;
-use crate::syntax::{name_parts, unnested};
+use crate::syntax::{arguments_of, name_parts, unnested};
 use crate::typing::{self, Typed};
 use sqlparser::ast::{self, BinaryOperator as B, Expr as E};
 use wellhead_base::{Error, Result, SqlState};
@@ -124,7 +125,12 @@ impl Binder<'_> {
                 }
                 self.call("named_struct", args)
             }
-            E::InList { expr, list, negated } if matches!(unnested(expr), E::Tuple(_)) => {
+            E::InList { expr, list, negated }
+                if fields(expr).is_some()
+                    && list
+                        .iter()
+                        .all(|e| fields(e).is_some() || matches!(unnested(expr), E::Tuple(_))) =>
+            {
                 let any = self.row_in_list(expr, list)?;
                 self.negate_if(*negated, any)
             }
@@ -159,8 +165,8 @@ impl Binder<'_> {
     }
 
     fn binary(&mut self, e: &E, left: &E, op: &B, right: &E) -> Result<Typed> {
-        if let (Some(name), E::Tuple(_), E::Tuple(_)) =
-            (comparison(op), unnested(left), unnested(right))
+        if let Some(name) = comparison(op)
+            && (fields(left).is_some() && fields(right).is_some())
         {
             return self.compare_rows(left, name, right);
         }
@@ -249,7 +255,7 @@ impl Binder<'_> {
     }
 
     /// AND or OR of any number of conditions.
-    fn connect(&mut self, operator: &str, mut parts: Vec<Typed>) -> Result<Typed> {
+    pub fn connect(&mut self, operator: &str, mut parts: Vec<Typed>) -> Result<Typed> {
         if parts.len() > 1 {
             return self.call(operator, parts);
         }
@@ -301,7 +307,16 @@ pub(super) fn comparison(op: &B) -> Option<&'static str> {
 
 /// The fields of `(a, b)`, or else the value itself.
 pub(super) fn row(e: &E) -> Vec<&E> {
-    if let E::Tuple(values) = unnested(e) { values.iter().collect() } else { vec![e] }
+    fields(e).unwrap_or_else(|| vec![e])
+}
+
+/// None unless it is `(a, b)` or `ROW(a, b)`.
+pub(super) fn fields(e: &E) -> Option<Vec<&E>> {
+    match unnested(e) {
+        E::Tuple(values) => Some(values.iter().collect()),
+        E::Function(f) if function_name(f) == "row" => arguments_of(f).ok(),
+        _ => None,
+    }
 }
 
 pub(super) fn is_decimal(value: &Typed) -> bool {

@@ -1,7 +1,7 @@
 //! Binds GROUP BY, and makes the later clauses read its results.
 
 use super::naming::{first_argument, function_name};
-use super::scope::{Block, Clause, ROW_METADATA, WINDOW_BOUNDS};
+use super::scope::{Binding, Block, Clause, ROW_METADATA, WINDOW_BOUNDS};
 use super::{Binder, Mode, clauses};
 use crate::plan::{
     ColumnId, FromItem, GroupKey, GroupWindow, Join, JoinKind, Select, Source, SubqueryKind,
@@ -12,6 +12,7 @@ use crate::typing::{Typed, postgres};
 use crate::{Position, SqlType};
 use sqlparser::ast;
 use std::collections::HashSet;
+use std::ops::ControlFlow;
 use wellhead_base::error::Cause;
 use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::{Expr, lit};
@@ -106,8 +107,35 @@ impl Binder<'_> {
             sets =
                 more.and_then(|more| product(&sets, &more)).map_err(|e| position.annotate(&e))?;
         }
+        if sets.len() > 1 {
+            self.check_distinct_aliases(groups)?;
+        }
         self.block().group_by.sets = (sets.len() > 1).then_some(sets);
         Ok(())
+    }
+
+    /// Two aliases of one value are one key, which a grouping set cannot have and also lack.
+    fn check_distinct_aliases(&mut self, groups: &[&ast::Expr]) -> Result<()> {
+        let mut named: Vec<&Binding> = Vec::new();
+        let block = &*self.block();
+        for group in groups {
+            let _ = ast::visit_expressions(*group, |e| {
+                if let ast::Expr::Identifier(name) = e
+                    && block.inputs.iter().all(|input| input.name != name.value)
+                {
+                    named.extend(block.aliases.iter().find(|alias| alias.name == name.value));
+                }
+                ControlFlow::<()>::Continue(())
+            });
+        }
+
+        let is_twin = |a: &Binding, b: &Binding| a.name != b.name && a.value.expr == b.value.expr;
+        let Some(alias) = named.iter().find(|a| named.iter().any(|b| is_twin(a, b))) else {
+            return Ok(());
+        };
+        let why =
+            format!("{} has two names in these grouping sets: copy it in a subquery", alias.name);
+        Err(Error::sql(SqlState::FeatureNotSupported, why))
     }
 
     fn sets_of(&mut self, e: &ast::Expr, element: Element) -> Result<Sets> {
@@ -230,7 +258,9 @@ impl Binder<'_> {
             applied.map_err(|e| subquery.position.annotate(&e))?;
         }
 
-        block.select.group_by = Some(std::mem::take(&mut block.group_by));
+        let mut group_by = std::mem::take(&mut block.group_by);
+        self.group_equal_values(&mut group_by);
+        self.block().select.group_by = Some(group_by);
         Ok(())
     }
 

@@ -11,6 +11,7 @@ mod binder;
 mod calls;
 mod clauses;
 mod describe;
+mod equal_values;
 mod expression;
 mod from;
 mod group_by;
@@ -35,6 +36,7 @@ mod system_time;
 #[cfg(test)]
 mod tests;
 mod unnest;
+mod whole_row;
 mod zones;
 
 pub use binder::{Mode, bind, in_definition};

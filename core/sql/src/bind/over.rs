@@ -93,7 +93,7 @@ impl Binder<'_> {
             let value = self.expr(e)?;
             // The streams engine has one key for equal values, and DataFusion compares bytes.
             let has_forms = value.ty == SqlType::Numeric && self.mode == Mode::OneOff;
-            Ok(if has_forms { typing::sort_key(value) } else { value }.expr)
+            Ok(if has_forms { typing::sort_key(value) } else { self.canonical(value) }.expr)
         });
         let partition_by = partition_by.collect::<Result<_>>()?;
         let (mut order_by, mut key_types) = (Vec::new(), Vec::new());

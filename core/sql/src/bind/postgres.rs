@@ -3,7 +3,6 @@
 
 use super::naming::function_name;
 use super::parameters::placeholder;
-use super::scope::Visibility;
 use super::{Binder, Mode};
 use crate::syntax::{dotted, name_parts, unnested};
 use crate::system::types::SystemType;
@@ -56,6 +55,12 @@ impl<'a> Binder<'a> {
                 return self.subscripted(pg, root, access_chain);
             }
             E::Function(f) => return self.postgres_function(f),
+            E::IsNull(row) => return self.all_fields("is_null", row),
+            E::IsNotNull(row) => return self.all_fields("is_not_null", row),
+            E::Tuple(fields) => {
+                let fields = self.exprs(&fields.iter().collect::<Vec<_>>())?;
+                self.call("row", fields)?
+            }
             E::InList { expr, list, negated } if list.len() == 1 => {
                 let Some(found) = self.in_parameter(expr, &list[0])? else { return Ok(None) };
                 self.negate_if(*negated, found)?
@@ -160,19 +165,6 @@ impl<'a> Binder<'a> {
             && matches!(value.expr, Expr::Lit(Scalar::String(_)))
             && value.ty == SqlType::String;
         if is_typed { self.call("concat", vec![value]) } else { Ok(value) }
-    }
-
-    /// The name of an item of FROM stands for its row, unless a column has it.
-    fn whole_row(&mut self, name: &str) -> Result<Option<Typed>> {
-        let Some(table) = self.block().qualifier(name).map(str::to_owned) else { return Ok(None) };
-        if self.column(&[name]).is_ok() {
-            return Ok(None);
-        }
-        let columns = self.block().inputs.iter();
-        let own = columns.filter(|b| b.qualifier == table && b.visibility != Visibility::Unlisted);
-        let args = own.flat_map(|b| [typing::literal(b.name.as_str().into()), b.value.clone()]);
-        let args = args.collect();
-        self.call("named_struct", args).map(Some)
     }
 
     fn postgres_interval(&mut self, pg: &Postgres, written: &ast::Interval) -> Result<Typed> {

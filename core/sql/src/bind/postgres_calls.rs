@@ -16,14 +16,12 @@ use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::text::grammar;
 
 /// Each aggregate in a definition has the clauses of the call.
-const COMPOSITE_AGGREGATES: [(&[&str], usize, &str); 3] = [
+const COMPOSITE_AGGREGATES: [(&[&str], usize, &str); 5] = [
     (&["avg", "mean"], 1, "sum(_exact($1)) / count($1)"),
-    (&["json_agg", "jsonb_agg"], 1, "to_jsonb(array_agg(to_jsonb($1)))"),
-    (
-        &["json_object_agg", "jsonb_object_agg"],
-        2,
-        "_pairs_to_jsonb(array_agg(ARRAY[to_jsonb($1), to_jsonb($2)]))",
-    ),
+    (&["json_agg"], 1, "_rows_to_json(array_agg($1))"),
+    (&["json_object_agg"], 2, "_pairs_to_json(array_agg(ARRAY[to_json($1), to_json($2)]))"),
+    (&["jsonb_agg"], 1, "to_jsonb(array_agg(to_jsonb($1)))"),
+    (&["jsonb_object_agg"], 2, "_pairs_to_jsonb(array_agg(ARRAY[to_jsonb($1), to_jsonb($2)]))"),
 ];
 
 const SINGLE_VALUES: [&str; 5] =
@@ -35,6 +33,17 @@ impl Binder<'_> {
     /// None for a plain call.
     pub fn postgres_function(&mut self, f: &ast::Function) -> Result<Option<Typed>> {
         let (name, position) = (function_name(f), name_position(&f.name));
+        if let Some(rewritten) = self.without_stars(f).or_else(|| with_each_fraction(f)) {
+            return self.expr(&rewritten).map(Some);
+        }
+        if let Some(args) = variadic_arguments(f) {
+            let (name, args) = (format!("{name} VARIADIC"), self.exprs(&args)?);
+            if !postgres::is_function(&name) {
+                let why = format!("{name} is not supported: list the arguments");
+                return Err(Error::sql(SqlState::FeatureNotSupported, why));
+            }
+            return self.call(&name, args).map(Some);
+        }
         if let Some((_, count, text)) = COMPOSITE_AGGREGATES.iter().find(|a| a.0.contains(&&*name))
         {
             let args = arguments_of(f)?;
@@ -239,6 +248,38 @@ pub(super) fn statistic(name: &str) -> Option<String> {
     })
 }
 
+/// The array of percentiles for a call with an array of fractions. None for any other call.
+fn with_each_fraction(f: &ast::Function) -> Option<E> {
+    let FunctionArguments::List(list) = &f.args else { return None };
+    let [FunctionArg::Unnamed(FunctionArgExpr::Expr(E::Array(fractions)))] = &list.args[..] else {
+        return None;
+    };
+    let percentile = |fraction: &E| {
+        let args = vec![FunctionArg::Unnamed(FunctionArgExpr::Expr(fraction.clone()))];
+        let args = FunctionArguments::List(ast::FunctionArgumentList { args, ..list.clone() });
+        E::Function(ast::Function { args, ..f.clone() })
+    };
+    function_name(f).starts_with("percentile_").then(|| {
+        let elem: Vec<_> = fractions.elem.iter().map(percentile).collect();
+        let first = elem.first().cloned().unwrap_or(E::value(ast::Value::Null));
+        let all = E::Array(ast::Array { elem, named: true });
+        instantiate("CASE WHEN $1 IS NOT NULL THEN $2 END", f, &[&first, &all])
+    })
+}
+
+/// The arguments of a call whose last one follows VARIADIC, which the tokenizer makes its name.
+fn variadic_arguments(f: &ast::Function) -> Option<Vec<&E>> {
+    let FunctionArguments::List(list) = &f.args else { return None };
+    let (FunctionArg::Named { name, arg: FunctionArgExpr::Expr(last), .. }, others) =
+        list.args.split_last()?
+    else {
+        return None;
+    };
+    let mut args = crate::syntax::plain_arguments(&f.name, others).ok()?;
+    args.push(last);
+    name.value.eq_ignore_ascii_case("variadic").then_some(args)
+}
+
 /// Whether the function takes the types of its columns from its alias.
 fn returns_records(function: &ast::ObjectName) -> bool {
     let name = function.to_string().to_ascii_lowercase().replace("jsonb", "json");
@@ -247,7 +288,7 @@ fn returns_records(function: &ast::ObjectName) -> bool {
 
 /// `typing::postgres` defines its list under the same name after an underscore.
 fn returns_set(name: &str) -> bool {
-    let is_helper = ["exact", "json_delete", "pairs_to_jsonb"].contains(&name);
+    let is_helper = ["exact", "json_delete"].contains(&name) || name.contains("s_to_json");
     !is_helper && postgres::is_function(&format!("_{name}"))
 }
 

@@ -67,6 +67,11 @@ impl Binder<'_> {
                 let why = format!("two WITH queries are called {name}");
                 return Err(error(to_position(name.span.start), &why));
             }
+            // A change must not pass unnoticed because nothing reads its result.
+            if let SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) = &*cte.query.body {
+                self.body(&cte.query.body)
+                    .map_err(|e| to_position(name.span.start).annotate(&e))?;
+            }
             let is_own =
                 |r: &syntax::RelationName| r.name.to_lowercase() == name.value.to_lowercase();
             let recursive = with.recursive
@@ -187,9 +192,9 @@ impl Binder<'_> {
             }
             Ok(())
         })?;
-        if let Some(subquery) = block.select.subqueries.first() {
-            let why = "a subquery in VALUES is not supported: use SELECT and UNION ALL";
-            return Err(error(subquery.position, why).with_state(SqlState::FeatureNotSupported));
+        if !block.select.subqueries.is_empty() {
+            values.rows.iter().try_for_each(|_| self.count_relation())?;
+            return self.body(&as_union(values));
         }
         let (mut rows, mut output) = (vec![Vec::new(); values.rows.len()], Vec::new());
         for column in columns {
@@ -202,4 +207,27 @@ impl Binder<'_> {
         }
         Ok(Query::new(Body::Values(rows), output, position))
     }
+}
+
+/// A SELECT for each row, which can have subqueries.
+fn as_union(values: &ast::Values) -> SetExpr {
+    let ast::Expr::Subquery(blank) = super::postgres_calls::parse("(SELECT 1)") else {
+        unreachable!("it is a subquery")
+    };
+    let blank = blank.body.as_select().expect("it is a SELECT");
+    let item = |(expr, number): (&ast::Expr, u32)| ast::SelectItem::ExprWithAlias {
+        expr: expr.clone(),
+        alias: ast::Ident::new(format!("column{number}")),
+    };
+    let selects = values.rows.iter().map(|row| {
+        let projection = row.content.iter().zip(1..).map(item).collect();
+        SetExpr::Select(Box::new(ast::Select { projection, ..blank.clone() }))
+    });
+    let union = selects.reduce(|left, right| SetExpr::SetOperation {
+        left: Box::new(left),
+        op: ast::SetOperator::Union,
+        set_quantifier: ast::SetQuantifier::All,
+        right: Box::new(right),
+    });
+    union.expect("a subquery is in a row")
 }

@@ -4,7 +4,7 @@ use super::naming::Selected;
 use super::scope::{self, Binding, Clause, Visibility};
 use super::{Binder, Mode, clauses};
 use crate::Position;
-use crate::plan::{Distinct, Located, Naming, Query, SortKey};
+use crate::plan::{ColumnId, Distinct, Located, Naming, Query, SortKey};
 use crate::syntax::{self, Part, error, to_position};
 use sqlparser::ast::{self, SelectItem, SelectItemQualifiedWildcardKind as Qualified};
 use wellhead_base::{Error, Result, SqlState};
@@ -17,11 +17,12 @@ impl Binder<'_> {
     pub fn select(&mut self, select: &ast::Select, order: Option<&ast::OrderBy>) -> Result<Query> {
         let (position, mut order_by) = (to_position(select.select_token.0.span.start), Vec::new());
         self.check(clauses::select(select), position)?;
-        let block = self.in_block(&mut |binder| {
+        let mut block = self.in_block(&mut |binder| {
             binder.block().select.position = position;
             order_by = binder.select_clauses(select, order)?;
             Ok(())
         })?;
+        self.distinguish_by_value(&mut block.select);
         let mut query = Query { order_by, ..Query::of_select(block.select) };
         if let Some(top) = &select.top {
             self.top(top, &mut query)?;
@@ -88,9 +89,26 @@ impl Binder<'_> {
             }
         };
         let order_by = self.order_by(order)?;
+        self.check_distinct_on()?;
         let is_grouped = select.having.is_some() || groups.is_none_or(|groups| !groups.is_empty());
         self.apply_grouping(is_grouped).map_err(|e| not_positions.unwrap_or(e))?;
         Ok(order_by)
+    }
+
+    /// PostgreSQL expands a set after DISTINCT ON, unless a key has one.
+    fn check_distinct_on(&mut self) -> Result<()> {
+        let is_postgres = self.postgres().is_some();
+        let select = &self.block().select;
+        let Distinct::On(keys) = &select.distinct else { return Ok(()) };
+        let keys = select.items.iter().filter(|item| keys.contains(&item.id));
+        let read: Vec<_> = keys.flat_map(|item| ColumnId::all_in(&item.expr)).collect();
+        match select.unnests.first() {
+            Some(call) if is_postgres && select.unnests.iter().all(|u| !read.contains(&u.id)) => {
+                let why = "DISTINCT ON cannot have a set in its select list: use a subquery";
+                Err(error(call.position, why).with_state(SqlState::FeatureNotSupported))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Where the `nth` expression of a clause of the current SELECT starts.

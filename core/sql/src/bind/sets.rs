@@ -1,9 +1,9 @@
 //! Binds UNION, INTERSECT and EXCEPT.
 
 use super::Binder;
-use crate::plan::{Body, ColumnId, Query, SetOperation, SetOperator};
+use crate::plan::{Body, ColumnId, Distinct, Query, SetOperation, SetOperator};
 use crate::syntax::{body_position, error};
-use crate::typing::{self, Typed};
+use crate::typing::{self, Typed, postgres};
 use crate::{Position, SqlType};
 use sqlparser::ast::{self, SetExpr, SetQuantifier as Q};
 use wellhead_base::{Result, SqlState};
@@ -36,9 +36,9 @@ impl Binder<'_> {
             rest.push((Step { all, ..distinct }, right));
             body = left;
         }
-        let (mut inputs, mut levels) = (vec![self.nested(&mut |b| b.body(body))?], 0);
+        let (mut inputs, mut levels) = (vec![self.set_input(body)?], 0);
         while let Some((step, right)) = rest.pop() {
-            inputs.push(self.nested(&mut |binder| binder.body(right))?);
+            inputs.push(self.set_input(right)?);
             if step.operator != SetOperator::Union || rest.last().is_none_or(|r| r.0 != step) {
                 levels += 1;
                 self.check_depth(levels).and_then(|()| self.count_relation())?;
@@ -48,18 +48,32 @@ impl Binder<'_> {
         Ok(inputs.remove(0))
     }
 
+    fn set_input(&mut self, body: &SetExpr) -> Result<Query> {
+        let has_no_columns = body.as_select().is_some_and(|select| {
+            select.projection.is_empty() && select.flavor == ast::SelectFlavor::Standard
+        });
+        if has_no_columns && self.postgres().is_some() {
+            let why = "this query needs a column: write SELECT * or SELECT 1";
+            return Err(error(body_position(body), why).with_state(SqlState::FeatureNotSupported));
+        }
+        self.nested(&mut |binder| binder.body(body))
+    }
+
     fn combine(&mut self, step: Step, queries: Vec<Query>, position: Position) -> Result<Query> {
         let keyword = format!("{:?}", step.operator).to_uppercase();
         let mut rows = vec![Vec::new(); queries.len()];
         let mut output = Vec::new();
+        // UNION leaves it to DISTINCT to find equal values with different texts.
+        let mut needs_keys = false;
         for (name, ids) in self.aligned(step, &keyword, &queries)? {
             let null = || typing::literal(Scalar::Null);
             let values: Vec<_> =
                 ids.iter().map(|id| id.map_or_else(null, |c| self.typed(c))).collect();
             // As in PostgreSQL, a literal can take the type of the other inputs.
-            let ty = self.common_type(&values).or_else(|_| {
-                self.common_type(&queries.iter().zip(&values).map(literal_of).collect::<Vec<_>>())
-            });
+            let literals: Vec<_> = queries.iter().zip(&values).map(literal_of).collect();
+            let has_json = self.postgres().is_some() && values.iter().any(|v| v.ty.is_json());
+            let ty = self.common_type(if has_json { &literals } else { &values });
+            let ty = ty.or_else(|_| self.common_type(&literals));
             let ty = ty.map_err(|_| {
                 let typed = || values.iter().zip(&queries).filter(|(v, _)| v.ty != SqlType::Null);
                 let first = typed().next().map_or(&values[0], |(value, _)| value);
@@ -78,15 +92,32 @@ impl Binder<'_> {
                 let constant = literal_of((query, &value));
                 let column =
                     self.convert(if value.ty == SqlType::Null { null() } else { value }, &ty);
-                row.push(column.or_else(|_| self.convert(constant, &ty))?);
+                let column = column.or_else(|_| self.convert(constant, &ty))?;
+                let column = Typed::new(column, ty.clone());
+                if step.operator == SetOperator::Union {
+                    needs_keys |= !step.all && postgres::canonical(&column).is_some();
+                    row.push(column.expr);
+                } else {
+                    row.push(self.canonical(column).expr);
+                }
             }
             let id = self.add_column(&name, ty, is_instant);
             self.columns[id].system_type = system_type;
             output.push(id);
         }
         let inputs = queries.into_iter().zip(rows).collect();
-        let set = SetOperation { operator: step.operator, all: step.all, inputs };
-        Ok(Query::new(Body::SetOperation(set), output, position))
+        let set = SetOperation { operator: step.operator, all: step.all || needs_keys, inputs };
+        let query = Query::new(Body::SetOperation(set), output, position);
+        if !needs_keys {
+            return Ok(query);
+        }
+
+        let mut query = self.select_all(query, None)?;
+        if let Body::Select(select) = &mut query.body {
+            select.distinct = Distinct::Rows;
+            self.distinguish_by_value(select);
+        }
+        Ok(query)
     }
 
     /// Each column of the result, with the column of each input that has it.

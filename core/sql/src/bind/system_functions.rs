@@ -5,7 +5,7 @@ use super::system::constant_text;
 use super::{Binder, RowScope};
 use crate::SqlType;
 use crate::syntax::{Query, arguments_of};
-use crate::system::names::{RESERVED, array_text, parse_name, quote_ident};
+use crate::system::names::{array_text, parse_name};
 use crate::system::objects::{Constraint, TableObject};
 use crate::system::rows::{C_COLLATION, DEFAULT_COLLATION};
 use crate::system::types::Base::{self, Bool, Bpchar, Int4, Name, Numeric, Oid, Text, Varchar};
@@ -16,6 +16,7 @@ use crate::typing::{self, Typed};
 use sqlparser::ast::{self, Expr as E, SelectItem};
 use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::Scalar;
+use wellhead_expr::postgres::identifier;
 
 /// They take no parentheses.
 const KEYWORDS: [&str; 6] =
@@ -95,11 +96,6 @@ const FUNCTIONS: &[Function] = &[
     (&["obj_description", "shobj_description"], &[Oid, Name], "text", "NULL", &[]),
     (&["col_description"], &[Oid, Int4], "text", "NULL", &[]),
     (&["pg_get_serial_sequence"], &[Text, Text], "text", "NULL", &[]),
-
-    (&["quote_ident"], &[Text], "text",
-        "CASE WHEN _1 ~ '^[a-z_][a-z0-9_]*$' AND _1 !~ _2 THEN _1 \
-         ELSE '\"' || replace(_1, '\"', '\"\"') || '\"' END",
-        &[Constant(|_| format!("^({})$", RESERVED.replace(' ', "|")))]),
 ];
 
 /// Whether a query with this word needs the catalog.
@@ -309,7 +305,7 @@ fn constraint_definitions(system: &System) -> Vec<(u32, String)> {
 
 fn index_definitions(system: &System, schema: &str) -> Vec<(u32, String)> {
     let definition = |(object, key): (&TableObject, &Constraint)| {
-        let (index, table) = (quote_ident(&key.name), quote_ident(&object.table.name));
+        let (index, table) = (identifier::quote(&key.name), identifier::quote(&object.table.name));
         let text =
             format!("CREATE UNIQUE INDEX {index} ON {schema}{table} USING btree ({})", key.body);
         (key.oid, text)
@@ -319,7 +315,7 @@ fn index_definitions(system: &System, schema: &str) -> Vec<(u32, String)> {
 
 fn index_columns(system: &System) -> Vec<(u32, String)> {
     let names = |object: &TableObject| {
-        array_text(object.table.key.iter().map(|name| Some(quote_ident(name))))
+        array_text(object.table.key.iter().map(|name| Some(identifier::quote(name))))
     };
     system.keys().map(|(object, key)| (key.oid, names(object))).collect()
 }

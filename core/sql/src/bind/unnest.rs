@@ -124,7 +124,9 @@ impl Binder<'_> {
 /// A list, a JSON array or the entries of a map as a list, with the type of its elements.
 pub(super) fn list_of(value: Typed) -> Result<(Expr, SqlType)> {
     let list = match value.ty {
-        SqlType::Json => typing::cast(value, &SqlType::List(Box::new(SqlType::Json)))?,
+        SqlType::Json | SqlType::PgJson => {
+            typing::cast(value, &SqlType::List(Box::new(SqlType::Json)))?
+        }
         SqlType::Map(..) => typing::call("map_entries", vec![value])?,
         _ => value,
     };

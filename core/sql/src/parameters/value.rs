@@ -60,7 +60,7 @@ impl Parameter {
             "date" => return typed(SqlType::Date),
             "time" => return typed(SqlType::Time),
             "interval" => return typed(SqlType::PgInterval),
-            "json" if serde_json::from_str::<Value>(text).is_ok() => return typed(SqlType::Json),
+            "json" if serde_json::from_str::<Value>(text).is_ok() => return typed(SqlType::PgJson),
             "json" => None,
             _ => {
                 return Err(Error::sql(
@@ -161,7 +161,7 @@ impl Parameter {
                 (SqlType::Date, Scalar::String(_)) => format!("DATE {value}"),
                 (SqlType::Time, Scalar::String(_)) => format!("TIME {value}"),
                 (SqlType::PgInterval, Scalar::String(_)) => format!("INTERVAL {value}"),
-                (SqlType::Json, _) => format!("CAST({value} AS json)"),
+                (SqlType::Json | SqlType::PgJson, _) => format!("CAST({value} AS json)"),
                 _ => format!("CAST({value} AS {})", type_name(ty)),
             },
             Kind::List(all) => format!("ARRAY[{}]", Parameter::literals(all)),
@@ -206,7 +206,7 @@ impl Parameter {
                     Error::sql(SqlState::CharacterNotInRepertoire, why)
                 })?;
                 match place {
-                    SqlType::Json => Parameter::parse("json", text)?,
+                    SqlType::Json | SqlType::PgJson => Parameter::parse("json", text)?,
                     _ => text.into(),
                 }
             }

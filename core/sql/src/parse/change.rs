@@ -3,7 +3,7 @@
 use super::cursor::{TokenCursor, is_word};
 use crate::syntax::{Action, Change, Kind, NewRows, OnConflict, Query, Statement, Update, Value};
 use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
-use wellhead_base::Result;
+use wellhead_base::{Result, SqlState};
 
 type Assignments = Vec<(String, Value)>;
 type Tokens = Vec<TokenWithSpan>;
@@ -11,15 +11,16 @@ type Tokens = Vec<TokenWithSpan>;
 impl TokenCursor<'_> {
     /// None for any other statement.
     pub fn postgres_statement(&mut self) -> Result<Option<Statement>> {
+        let with = self.with_clause_of_change();
         let change = if self.at_word("INSERT") && !self.has_emit() {
-            self.insert()?
+            self.insert(with)?
         } else if self.accept("UPDATE") {
-            self.update()?
+            self.update(with)?
         } else if self.accept_all(&["DELETE", "FROM"]) {
-            self.delete()?
+            self.delete(with)?
         } else if self.accept("TRUNCATE") {
             self.accept_before_name(&["TABLE"]);
-            self.delete()?
+            self.delete(with)?
         } else if self.at_table_copy() {
             self.table_copy()?
         } else if self.accept_all(&["ALTER", "TABLE"]) {
@@ -28,6 +29,24 @@ impl TokenCursor<'_> {
             return self.drop_relation();
         };
         Ok(Some(Statement::Change(Box::new(change))))
+    }
+
+    /// Takes the WITH clause of an INSERT, UPDATE or DELETE, which its query gets.
+    fn with_clause_of_change(&mut self) -> Tokens {
+        if !self.at_word("WITH") || self.has_emit() {
+            return Vec::new();
+        }
+        let start = self.p.index();
+        let changes: [&[&str]; 3] = [&["INSERT", "INTO"], &["UPDATE"], &["DELETE", "FROM"]];
+        let with = self.tokens_until(&[&changes[..], &[&["SELECT"]]].concat());
+        let is_whole = with.last().is_some_and(|last| last.token == Token::RParen);
+        if is_whole && changes.iter().any(|words| self.at_words(words)) {
+            return with;
+        }
+        while self.p.index() > start {
+            self.p.prev_token();
+        }
+        Vec::new()
     }
 
     /// Whether `CREATE TABLE [IF NOT EXISTS] name AS` and a query without EMIT follow.
@@ -49,7 +68,7 @@ impl TokenCursor<'_> {
         self.change((table.clone(), table), action)
     }
 
-    fn insert(&mut self) -> Result<Change> {
+    fn insert(&mut self, with: Tokens) -> Result<Change> {
         ["INSERT", "INTO"].iter().try_for_each(|word| self.expect(word))?;
         let table = self.name("a table")?;
         let alias = if self.accept("AS") { self.name("an alias")? } else { table.clone() };
@@ -62,15 +81,25 @@ impl TokenCursor<'_> {
         let rows = if self.accept_all(&["DEFAULT", "VALUES"]) {
             columns = Some(Vec::new());
             NewRows::Values(vec![Vec::new()])
-        } else if self.accept("VALUES") {
+        } else if !self.has_subquery_in_values() && self.accept("VALUES") {
             NewRows::Values(self.separated(&mut Self::row_of_values)?)
         } else {
             let tokens = self.tokens_until(&[&["ON", "CONFLICT"], &["RETURNING"]]);
-            NewRows::Query(Box::new(self.query_of(tokens)?))
+            NewRows::Query(Box::new(self.query_of([with, tokens].concat())?))
         };
         let on_conflict =
             self.accept_all(&["ON", "CONFLICT"]).then(|| self.on_conflict()).transpose()?;
         self.change((table, alias), Action::Insert { columns, rows, on_conflict })
+    }
+
+    /// Such rows are a query, since only a query can read tables.
+    fn has_subquery_in_values(&self) -> bool {
+        let rest = (self.p.index()..).map(|at| &self.p.token_at(at).token);
+        let is_end = |token: &&Token| {
+            matches!(token, Token::EOF | Token::SemiColon)
+                || ["CONFLICT", "RETURNING"].iter().any(|word| is_word(token, word))
+        };
+        rest.take_while(|token| !is_end(token)).any(|token| is_word(token, "SELECT"))
     }
 
     pub fn separated<T>(&mut self, item: &mut dyn FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
@@ -98,7 +127,17 @@ impl TokenCursor<'_> {
     }
 
     fn on_conflict(&mut self) -> Result<OnConflict> {
-        let columns = if *self.peek() == Token::LParen { self.column_names()? } else { Vec::new() };
+        let mut columns = Vec::new();
+        if *self.peek() == Token::LParen {
+            columns =
+                self.column_names().map_err(|e| e.with_state(SqlState::InvalidColumnReference))?;
+            // It selects among partial indexes, and the key is not one.
+            self.accept("WHERE").then(|| self.parse_expr()).transpose()?;
+        } else if self.accept_all(&["ON", "CONSTRAINT"]) {
+            // The key is the only constraint that can have a conflict.
+            self.word("a constraint")?;
+        }
+
         if self.accept_all(&["DO", "NOTHING"]) {
             return Ok(OnConflict { columns, assignments: Vec::new(), filter: None });
         }
@@ -115,6 +154,9 @@ impl TokenCursor<'_> {
             let is_row = *t.peek() == Token::LParen;
             let columns = if is_row { t.column_names()? } else { vec![t.word("a column")?] };
             t.expect_token(&Token::Eq)?;
+            if is_row {
+                t.accept("ROW");
+            }
             for (nth, column) in columns.into_iter().enumerate() {
                 if is_row {
                     t.expect_token(if nth == 0 { &Token::LParen } else { &Token::Comma })?;
@@ -137,24 +179,40 @@ impl TokenCursor<'_> {
         Ok(((table, alias), self.tokens_since(start)))
     }
 
-    fn update(&mut self) -> Result<Change> {
+    fn update(&mut self, with: Tokens) -> Result<Change> {
         let (names, target) = self.target()?;
+        self.check_not_hidden(&names.0, &with)?;
         self.expect("SET")?;
         let (assignments, values) = self.assignments()?;
-        let update = self.matching_rows(target, "FROM", assignments, values)?;
+        let update = self.matching_rows(with, target, "FROM", assignments, values)?;
         self.change(names, Action::Update(update))
     }
 
-    fn delete(&mut self) -> Result<Change> {
+    fn delete(&mut self, with: Tokens) -> Result<Change> {
         let (names, target) = self.target()?;
-        let update = self.matching_rows(target, "USING", Vec::new(), Vec::new())?;
+        self.check_not_hidden(&names.0, &with)?;
+        let update = self.matching_rows(with, target, "USING", Vec::new(), Vec::new())?;
         self.change(names, Action::Update(update))
+    }
+
+    /// The query that finds the rows would read a WITH query of the table's name instead.
+    fn check_not_hidden(&self, table: &str, with: &[TokenWithSpan]) -> Result<()> {
+        let mut depth = 0;
+        for TokenWithSpan { token, .. } in with {
+            depth += i32::from(*token == Token::LParen) - i32::from(*token == Token::RParen);
+            if matches!(token, Token::Word(name) if depth == 0 && name.value.eq_ignore_ascii_case(table))
+            {
+                return Err(self.unsupported("a WITH query has the name of the table: rename it"));
+            }
+        }
+        Ok(())
     }
 
     /// Parses the rest of UPDATE or DELETE, and makes a query of its tokens, which keep their
     /// positions. `keyword` precedes the other tables.
     fn matching_rows(
         &mut self,
+        with: Tokens,
         target: Tokens,
         keyword: &str,
         assignments: Assignments,
@@ -171,7 +229,7 @@ impl TokenCursor<'_> {
         from.extend(self.tokens_since(start));
 
         let select = TokenWithSpan::new(Token::make_keyword("SELECT"), alias.span);
-        let old = [vec![select, alias], words(". *")].concat();
+        let old = [with, vec![select, alias], words(". *")].concat();
         let mut all = old.clone();
         for (nth, value) in values.into_iter().enumerate() {
             all.extend([words(", ("), value, words(&format!(") AS _value{nth}"))].concat());

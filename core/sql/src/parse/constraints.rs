@@ -150,6 +150,11 @@ pub fn with_fixed_scale(ty: &SqlType) -> SqlType {
     }
 }
 
+/// The type with `double precision` for each `real`.
+pub fn with_doubles(ty: &SqlType) -> SqlType {
+    ty.map_scalars(&|ty| if ty.is_float() { SqlType::Float } else { ty.clone() })
+}
+
 /// The type with milliseconds in its timestamps.
 pub fn with_millis(ty: &SqlType) -> SqlType {
     match ty {

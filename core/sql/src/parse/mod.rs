@@ -16,7 +16,9 @@ mod stored;
 mod streaming;
 pub(crate) mod window_table;
 
-pub use constraints::{parse_constraints, with_column, with_fixed_scale, with_millis};
+pub use constraints::{
+    parse_constraints, with_column, with_doubles, with_fixed_scale, with_millis,
+};
 pub(crate) use cursor::{is_any, is_word};
 pub use cursor::{is_clause_keyword, name, offset, quoted};
 pub use folding::folded_definition;

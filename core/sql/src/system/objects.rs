@@ -1,11 +1,12 @@
 //! The tables of a session with their indexes and constraints, and the object ids of all these.
 
-use super::names::{parse_name, quote_ident, words};
+use super::names::{parse_name, words};
 use super::relations::{RELATIONS, Relation};
 use super::types::{ObjectKind, SystemType, all_types};
 use super::{System, Table};
 use std::collections::HashSet;
 use wellhead_base::{Result, fnv};
+use wellhead_expr::postgres::identifier;
 
 pub const SCHEMAS: [(u32, &str); 3] =
     [(11, "pg_catalog"), (2200, "public"), (13000, "information_schema")];
@@ -61,7 +62,7 @@ impl System {
         let mut names = vec![(0, "-".to_owned())];
         match kind {
             ObjectKind::Class => {
-                names.extend(self.classes().map(|(oid, name)| (oid, quote_ident(name))));
+                names.extend(self.classes().map(|(oid, name)| (oid, identifier::quote(name))));
                 names.extend(RELATIONS.iter().map(|r| (r.oid, r.name.to_owned())));
             }
             ObjectKind::Type => names.extend(all_types().map(|ty| (ty.oid(), ty.sql_name()))),
@@ -119,7 +120,7 @@ impl TableObject {
         };
 
         let key = (!table.key.is_empty()).then(|| {
-            let quoted: Vec<_> = table.key.iter().map(|name| quote_ident(name)).collect();
+            let quoted: Vec<_> = table.key.iter().map(|name| identifier::quote(name)).collect();
             let columns = table.key.iter().filter_map(|name| position(name)).collect();
             constraint("pkey", columns, quoted.join(", "))
         });

@@ -57,6 +57,7 @@ pub fn types(_: &System) -> Rows {
             Base::Numeric => ('N', "_"),
             Base::Date | Base::Time | Base::Timestamp | Base::TimestampTz => ('D', "_"),
             Base::Interval => ('T', "_"),
+            Base::Record => ('P', "_"),
             Base::Json | Base::Jsonb | Base::Uuid => ('U', "_"),
         };
         let (category, element, array, stem) = if ty.is_array {

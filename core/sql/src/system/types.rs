@@ -27,6 +27,7 @@ pub enum Base {
     TimestampTz,
     Interval,
     Numeric,
+    Record,
     Uuid,
     Jsonb,
 }
@@ -54,7 +55,7 @@ const fn row(
 }
 
 /// In the order of [`Base`].
-pub const DEFINITIONS: [Definition; 22] = [
+pub const DEFINITIONS: [Definition; 23] = [
     row(Base::Bool, (16, 1000), "bool", "boolean", 1),
     row(Base::Bytea, (17, 1001), "bytea", "bytea", -1),
     row(Base::Char, (18, 1002), "char", "\"char\"", 1),
@@ -75,6 +76,7 @@ pub const DEFINITIONS: [Definition; 22] = [
     row(Base::TimestampTz, (1184, 1185), "timestamptz", "timestamp with time zone", 8),
     row(Base::Interval, (1186, 1187), "interval", "interval", 16),
     row(Base::Numeric, (1700, 1231), "numeric", "numeric", -1),
+    row(Base::Record, (2249, 2287), "record", "record", -1),
     row(Base::Uuid, (2950, 2951), "uuid", "uuid", 16),
     row(Base::Jsonb, (3802, 3807), "jsonb", "jsonb", -1),
 ];
@@ -91,8 +93,6 @@ impl Base {
         match self {
             Base::Int2 | Base::Int4 | Base::Oid => Base::Int8,
             Base::Char | Base::Name | Base::Bpchar | Base::Varchar => Base::Text,
-            Base::Float4 => Base::Float8,
-            Base::Json => Base::Jsonb,
             other => other,
         }
     }
@@ -151,7 +151,7 @@ impl PgType {
     }
 }
 
-/// A struct, a map and a list of those or of lists are `jsonb`.
+/// Whether it is a struct, a map, or a list of those or of lists. A stored one is `jsonb`.
 pub fn is_nested(ty: &SqlType) -> bool {
     match ty {
         SqlType::List(of) => matches!(**of, SqlType::List(_)) || is_nested(of),
@@ -161,7 +161,8 @@ pub fn is_nested(ty: &SqlType) -> bool {
 
 pub fn pg_type(Target { ty, modifier }: &Target) -> PgType {
     let (base, modifier) = match (ty, *modifier) {
-        _ if is_nested(ty) => (Base::Jsonb, -1),
+        (SqlType::Struct(_), Modifier::Composite) => (Base::Record, -1),
+        _ if is_nested(ty) && *modifier != Modifier::Composite => (Base::Jsonb, -1),
         (SqlType::List(of), modifier) => {
             return PgType { is_array: true, ..pg_type(&Target { ty: (**of).clone(), modifier }) };
         }
@@ -187,7 +188,9 @@ fn base_of(ty: &SqlType) -> Base {
         T::Float => Base::Float8,
         T::Decimal { .. } | T::Numeric => Base::Numeric,
         T::Bytes => Base::Bytea,
+        T::Real => Base::Float4,
         T::Json => Base::Jsonb,
+        T::PgJson => Base::Json,
         T::PgUuid => Base::Uuid,
         T::Date => Base::Date,
         T::Time => Base::Time,
@@ -205,17 +208,19 @@ pub fn target(ty: PgType) -> Target {
         Base::Int2 => (SqlType::SmallInt, Modifier::None),
         Base::Int4 => (SqlType::Integer, Modifier::None),
         Base::Int8 | Base::Oid => (SqlType::Int, Modifier::None),
-        Base::Float4 | Base::Float8 => (SqlType::Float, Modifier::None),
+        Base::Float4 => (SqlType::Real, Modifier::None),
+        Base::Float8 => (SqlType::Float, Modifier::None),
         Base::Numeric => (SqlType::Numeric, Modifier::AnyScale),
         Base::Bytea => (SqlType::Bytes, Modifier::None),
-        Base::Json | Base::Jsonb => (SqlType::Json, Modifier::None),
+        Base::Json => (SqlType::PgJson, Modifier::None),
+        Base::Jsonb => (SqlType::Json, Modifier::None),
         Base::Uuid => (SqlType::PgUuid, Modifier::None),
         Base::Date => (SqlType::Date, Modifier::None),
         Base::Time => (SqlType::Time, Modifier::None),
         Base::Timestamp => (SqlType::PgTimestamp, Modifier::None),
         Base::TimestampTz => (SqlType::PgTimestampTz, Modifier::None),
         Base::Interval => (SqlType::PgInterval, Modifier::None),
-        Base::Char | Base::Name | Base::Text | Base::Bpchar | Base::Varchar => {
+        Base::Char | Base::Name | Base::Text | Base::Bpchar | Base::Varchar | Base::Record => {
             (SqlType::String, Modifier::None)
         }
     };

@@ -41,6 +41,7 @@ enum Outcome {
     /// A number of this type.
     Number(SqlType),
     Duration,
+    Real,
     PackedInterval,
     EpochMillis(SqlType),
     PackedPgInterval,
@@ -88,6 +89,12 @@ pub fn aggregate(function: &str, argument: Typed) -> Result<AggregateTyping> {
         {
             (cast(argument, &SqlType::Float)?, Outcome::Physical)
         }
+        ("sum", SqlType::Real) => (postgres::real::as_double(argument), Outcome::Real),
+        (_, SqlType::Real)
+            if is_average || family.starts_with("var") || family.starts_with("std") =>
+        {
+            (postgres::real::as_double(argument), Outcome::Physical)
+        }
         ("quantile_disc", SqlType::Numeric) => (postgres::to_engine(argument), Outcome::Physical),
         ("sum", SqlType::SmallInt | SqlType::Integer) => (argument, Outcome::Physical),
         ("bit_and" | "bit_or" | "bit_xor", ty) if ty.is_integer() => (argument, Outcome::Values),
@@ -126,6 +133,7 @@ impl AggregateTyping {
             Outcome::Number(ty) if result.ty != *ty => cast(result, ty)?,
             Outcome::Physical | Outcome::Values | Outcome::Number(_) => result,
             Outcome::Duration => duration(result),
+            Outcome::Real => postgres::real::rounded(result),
             Outcome::PackedInterval => Typed::of_packed(result.expr),
             Outcome::EpochMillis(ty) => cast(result, ty)?,
             Outcome::PackedPgInterval => postgres::of_packed(result.expr),

@@ -85,13 +85,15 @@ pub(super) fn uncounted(value: Typed) -> Typed {
     }
 }
 
-/// Normalizes the text of a source's time of day, interval or UUID, so that equal values are equal.
+/// Normalizes the text of a source's time of day, interval or UUID, and rounds a `real`, so that
+/// equal values are equal.
 pub fn scanned(column: Typed) -> Typed {
     match column.ty {
         SqlType::Time => Typed::of_micros(column.micros()),
         SqlType::Interval => Typed::of_packed(column.packed()),
         SqlType::PgInterval => postgres::of_packed(postgres::packed(column)),
         SqlType::PgUuid => Typed::new(call("_pg_uuid", [column.expr]), SqlType::PgUuid),
+        SqlType::Real => postgres::real::rounded(column),
         _ => column,
     }
 }

@@ -44,7 +44,7 @@ pub fn condition(value: Typed) -> Result<Typed> {
     match &value.ty {
         SqlType::Bool => Ok(value),
         SqlType::Null if matches!(value.expr, Expr::Lit(_)) => Ok(value),
-        SqlType::Null | SqlType::Json => cast(value, &SqlType::Bool),
+        SqlType::Null | SqlType::Json | SqlType::PgJson => cast(value, &SqlType::Bool),
         ty => Err(Error::sql(
             SqlState::DatatypeMismatch,
             format!("the condition {} is {ty}, not bool", value.expr),

@@ -45,6 +45,11 @@ impl Typed {
         Typed { ty, ..self }
     }
 
+    /// The same physical value, with the type of [`SqlType::widened`].
+    pub(crate) fn widened(self) -> Typed {
+        Typed { ty: self.ty.widened(), ..self }
+    }
+
     /// Fails unless `function` may use the expression this many times.
     pub(super) fn check_copies(&self, function: &str, copies: usize) -> Result<()> {
         let mut nodes = 0;

@@ -58,13 +58,18 @@ pub const TRY: &str = "_try";
 pub const CHECK_INTEGER: &str = "_check_integer";
 #[doc(hidden)]
 pub const CHECK_SMALLINT: &str = "_check_smallint";
+/// Likewise for floats, whose result is infinite only if an operand is.
+#[doc(hidden)]
+pub const CHECK_FLOAT: &str = "_check_float";
 
 /// The operator and the operands of such a call.
 #[doc(hidden)]
 pub fn checked_call(e: &Expr) -> Option<(&str, &[Expr])> {
     let Expr::Call { name, args } = e else { return None };
     let [Expr::Lit(Scalar::String(operator)), operands @ ..] = &args[..] else { return None };
-    [CHECK_INTEGER, CHECK_SMALLINT].contains(&name.as_str()).then_some((operator, operands))
+    [CHECK_INTEGER, CHECK_SMALLINT, CHECK_FLOAT]
+        .contains(&name.as_str())
+        .then_some((operator, operands))
 }
 
 pub(crate) const VARIADIC: usize = usize::MAX;

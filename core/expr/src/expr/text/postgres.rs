@@ -21,6 +21,10 @@ pub(super) fn is_other_operator(token: &Token) -> bool {
 
 /// A sign binds more tightly than `^`.
 pub(super) fn prefix(p: &mut Parser<'_>) -> Option<Parsed> {
+    if is_column_called_interval(p) {
+        return Some(p.parse_identifier().map(Expr::Identifier));
+    }
+
     let (op, precedence) = match p.peek_token_ref().token {
         Token::Minus => (UnaryOperator::Minus, Precedence::AtTz),
         Token::Tilde => (UnaryOperator::BitwiseNot, Precedence::PgOther),
@@ -29,6 +33,23 @@ pub(super) fn prefix(p: &mut Parser<'_>) -> Option<Parsed> {
     p.advance_token();
     let operand = p.parse_subexpr(PostgreSqlDialect {}.prec_value(precedence));
     Some(operand.map(|operand| Expr::UnaryOp { op, expr: Box::new(operand) }))
+}
+
+fn is_column_called_interval(p: &Parser<'_>) -> bool {
+    use {Keyword as K, Token as T};
+    matches!(&p.peek_token_ref().token, T::Word(word) if word.keyword == K::INTERVAL)
+        && match &p.peek_nth_token_ref(1).token {
+            T::Word(next) => {
+                matches!(
+                    next.keyword,
+                    K::FROM | K::AS | K::IS | K::IN | K::ASC | K::DESC | K::ORDER
+                )
+            }
+            next => matches!(
+                next,
+                T::Comma | T::RParen | T::DoubleColon | T::Eq | T::Neq | T::SemiColon | T::EOF
+            ),
+        }
 }
 
 pub(super) fn infix(p: &mut Parser<'_>, left: &Expr) -> Option<Parsed> {
@@ -48,7 +69,8 @@ pub(super) fn infix(p: &mut Parser<'_>, left: &Expr) -> Option<Parsed> {
 }
 
 /// Removes the schemas `public` and `pg_catalog`, the hint MATERIALIZED of a WITH query, and the
-/// `OPERATOR(...)` around a symbol. A `?` that is no placeholder is an operator.
+/// `OPERATOR(...)` around a symbol, and respells what sqlparser lacks. A `?` that is no placeholder
+/// is an operator.
 pub(super) fn simplify(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     let is =
         |t: &TokenWithSpan, word: Keyword| matches!(&t.token, Token::Word(w) if w.keyword == word);
@@ -84,8 +106,26 @@ pub(super) fn simplify(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
                 out.splice(at..at, [next, cast]);
                 continue;
             }
+            // A text continues after a line break. sqlparser would take it for an alias.
+            (
+                [.., TokenWithSpan { token: Token::SingleQuotedString(start), span }],
+                Token::SingleQuotedString(rest),
+            ) => {
+                if span.end.line < next.span.start.line {
+                    let whole = Token::SingleQuotedString(format!("{start}{rest}"));
+                    next = TokenWithSpan::new(whole, span.union(&next.span));
+                    out.pop();
+                } else {
+                    next.token = Token::Char('\'');
+                }
+            }
             (_, Token::Placeholder(text)) if text == "?" => next.token = Token::Question,
             _ => {}
+        }
+        if let Some((replaced, tokens)) = respelled(&out, &next.token) {
+            out.truncate(out.len() - replaced);
+            out.extend(tokens.into_iter().map(|token| TokenWithSpan::new(token, next.span)));
+            continue;
         }
         let adjacent = out.last().filter(|last| last.span.end == next.span.start);
         if let Some(token) = adjacent.and_then(|last| joined(&last.token, &next.token)) {
@@ -95,6 +135,41 @@ pub(super) fn simplify(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
         out.push(next);
     }
     out
+}
+
+/// The tokens that stand for `next` and for this many before it.
+fn respelled(before: &[TokenWithSpan], next: &Token) -> Option<(usize, Vec<Token>)> {
+    use Keyword as K;
+    let keyword = |token: &Token| if let Token::Word(w) = token { w.keyword } else { K::NoKeyword };
+    let back = |n: usize| before.iter().nth_back(n).map_or(&Token::EOF, |t| &t.token);
+    let word = Token::make_keyword;
+
+    Some(match (back(1), keyword(back(0)), keyword(next)) {
+        (_, K::USING, _) if *next == Token::Lt => (1, vec![word("ASC")]),
+        (_, K::USING, _) if *next == Token::Gt => (1, vec![word("DESC")]),
+        (_, K::UNION | K::ALL | K::EXCEPT | K::INTERSECT, K::TABLE) => {
+            (0, vec![word("SELECT"), Token::Mul, word("FROM")])
+        }
+        (Token::LParen, K::BOTH | K::LEADING | K::TRAILING, K::FROM) => {
+            (0, vec![Token::SingleQuotedString(" ".to_owned()), next.clone()])
+        }
+        (Token::DoubleColon, K::INTERVAL, K::PRECEDING | K::FOLLOWING)
+            if matches!(back(2), Token::SingleQuotedString(_)) =>
+        {
+            (2, vec![next.clone()])
+        }
+        // It becomes a named argument.
+        (_, K::VARIADIC, _)
+            if matches!(back(1), Token::LParen | Token::Comma)
+                && matches!(
+                    next,
+                    Token::Word(_) | Token::SingleQuotedString(_) | Token::Placeholder(_)
+                ) =>
+        {
+            (0, vec![Token::Assignment, next.clone()])
+        }
+        _ => return None,
+    })
 }
 
 /// PostgreSQL's token for two adjacent ones of the classic dialect.

@@ -2,15 +2,16 @@
 
 use super::super::literals::int;
 use super::super::{self as engine, Typed, decimals, physical};
-use super::coercion::{is_untyped, read_number};
+use super::coercion::{is_untyped, plain, read_number};
 use super::functions::Definition;
-use super::functions::Parameter::{Any, Exact, Float, Int, More, Numeric, Text};
+use super::functions::Parameter::{Any, Array, Exact, Float, Int, More, Numeric, Text};
 use super::time::is_temporal;
 use super::types::WHOLE_NUMERIC;
-use super::{constant_int, kernel, null};
+use super::{constant_int, each, kernel, list_of, null, real};
 use crate::Postgres;
 use wellhead_base::{Result, SqlState};
 use wellhead_expr::decimal::DIGITS_MAX;
+use wellhead_expr::expr::functions::CHECK_FLOAT;
 use wellhead_expr::expr::{call, lit};
 use wellhead_expr::logical::SqlType;
 
@@ -47,6 +48,21 @@ pub(super) const DEFINITIONS: &[Definition] = &[
     (&["num_nulls"], &[Any, More], |_, a| count_where("is_null", a)),
     (&["num_nonnulls"], &[Any, More], |_, a| count_where("is_not_null", a)),
     (&["width_bucket"], &[Float, Float, Float, Int], |_, a| physical::call("_pg_width_bucket", a)),
+    (&["width_bucket"], &[Any, Array], |pg, a| {
+        let passed = each(a[1].clone(), &|bound| pg.compare("<=", vec![bound, a[0].clone()]))?;
+        let passed =
+            physical::call("array_remove_all", vec![passed, engine::literal(false.into())])?;
+        let is_given = physical::call("is_not_null", vec![a[0].clone()])?;
+        let count = physical::call("cardinality", vec![passed])?;
+        engine::case(vec![(is_given, count)], None)
+    }),
+    (&["_generate_series"], &[Numeric, Exact], |pg, a| series(pg, [a, vec![int(1)]].concat())),
+    (&["_generate_series"], &[Exact, Numeric], |pg, a| series(pg, [a, vec![int(1)]].concat())),
+    (&["_generate_series"], &[Exact, Exact, Exact], series),
+    (&["to_number"], &[Text, Text], |_, a| {
+        check_template(&a[1])?;
+        physical::call("_pg_to_number", a)
+    }),
     (&["to_hex"], &[Int], |_, a| physical::call("_pg_to_hex", a)),
     (&["to_char"], &[Exact, Text], number_text),
     (&["to_char"], &[Float, Text], number_text),
@@ -58,7 +74,7 @@ pub(super) const DEFINITIONS: &[Definition] = &[
     (&["~"], &[Int], |_, mut a| Ok(kernel("-", [lit(-1), a.remove(0).expr], SqlType::Int))),
     // The mean of integers is a numeric.
     (&["_exact"], &[Exact], |_, mut a| Ok(a.remove(0))),
-    (&["_exact"], &[Any], |_, mut a| Ok(a.remove(0))),
+    (&["_exact"], &[Any], |_, mut a| Ok(plain(a.remove(0)))),
 ];
 
 impl Postgres {
@@ -67,6 +83,13 @@ impl Postgres {
         if is_temporal(&a.ty) || is_temporal(&b.ty) {
             return self.time_arithmetic(operator, a, b);
         }
+        let is_real = |value: &Typed| value.ty == SqlType::Real || is_untyped(value);
+        if is_real(&a) && is_real(&b) && [&a, &b].iter().any(|value| value.ty == SqlType::Real) {
+            let [a, b] = [a, b].map(|value| self.convert(value, &SqlType::Real).map(plain));
+            return self.arithmetic(operator, a?, b?).map(real::rounded);
+        }
+
+        let (a, b) = (plain(a), plain(b));
         if a.ty == SqlType::Json && operator == "-" && b.ty != SqlType::Json {
             return self.call("_json_delete", vec![a, b]);
         }
@@ -85,6 +108,13 @@ impl Postgres {
             "/" if args.iter().all(|value| value.ty == SqlType::Int) => physical::call("div", args),
             "/" if args.iter().all(is_exact) => quotient(args),
             "*" if args.iter().all(is_exact) => decimals::multiplicative(operator, args),
+            "+" | "-" | "*" | "/" if args.iter().all(|value| value.ty == SqlType::Float) => {
+                let operands = args.into_iter().map(|value| value.expr);
+                Ok(Typed::new(
+                    call(CHECK_FLOAT, [lit(operator)].into_iter().chain(operands)),
+                    SqlType::Float,
+                ))
+            }
             _ => physical::call(operator, args),
         }
     }
@@ -93,7 +123,8 @@ impl Postgres {
 pub(super) fn negate(value: Typed) -> Result<Typed> {
     match value.ty {
         SqlType::PgInterval => Ok(super::of_packed(call("neg", [super::packed(value)]))),
-        _ => engine::call("neg", vec![read_number(value)?]),
+        SqlType::Real => Ok(kernel("neg", [value.expr], SqlType::Real)),
+        _ => engine::call("neg", vec![read_number(plain(value))?]),
     }
 }
 
@@ -130,16 +161,29 @@ fn with_scale(function: &str, args: Vec<Typed>) -> Result<Typed> {
     }
 }
 
+fn series(pg: &Postgres, args: Vec<Typed>) -> Result<Typed> {
+    let bounds = args.into_iter().map(|bound| pg.convert(bound, &SqlType::Numeric));
+    let texts = physical::call("_pg_numeric_series", bounds.collect::<Result<_>>()?)?;
+    pg.convert(texts, &list_of(SqlType::Numeric))
+}
+
 fn number_text(_: &Postgres, mut args: Vec<Typed>) -> Result<Typed> {
-    let (number, template) = (args.remove(0), args.remove(0).expr);
-    if super::evaluate(&call("_pg_to_char", [lit("0"), template.clone()])) == Some(None) {
-        return Err(wellhead_base::Error::sql(
-            SqlState::FeatureNotSupported,
-            format!("the template {template} is not supported: use FM, 9, 0, a comma and a point"),
-        ));
+    check_template(&args[1])?;
+    let text = engine::cast(args.remove(0), &SqlType::String)?.expr;
+    Ok(kernel("_pg_to_char", [text, args.remove(0).expr], SqlType::String))
+}
+
+fn check_template(template: &Typed) -> Result<()> {
+    let sample = call("_pg_to_char", [lit("0"), template.expr.clone()]);
+    if template.text().is_some() && super::evaluate(&sample) == Some(None) {
+        let why = format!(
+            "the template {} is not supported: use 9, 0, a comma, a point, FM, TH, quoted text \
+             and one sign",
+            template.expr
+        );
+        return Err(wellhead_base::Error::sql(SqlState::FeatureNotSupported, why));
     }
-    let text = engine::cast(number, &SqlType::String)?.expr;
-    Ok(kernel("_pg_to_char", [text, template], SqlType::String))
+    Ok(())
 }
 
 fn bits(operator: &str, mut args: Vec<Typed>) -> Result<Typed> {

@@ -187,11 +187,14 @@ impl Postgres {
             [&a, &b].iter().all(|v| v.ty == ty || is_untyped(v))
                 && [&a, &b].iter().any(|v| v.ty == ty)
         };
+        let is_container = |value: &Typed| value.text().is_some_and(|t| t.starts_with(['{', '[']));
         let function = match (is_array(&a), is_array(&b)) {
             (true, false) if !is_untyped(&b) => "array_append",
             (false, true) if !is_untyped(&a) => "array_prepend",
             (true, _) | (_, true) => "array_cat",
-            _ if both(SqlType::Json) => "jsonb_concat",
+            _ if a.ty.is_json() && b.ty.is_json() || both(SqlType::Json) => "jsonb_concat",
+            // PostgreSQL would join two texts, of which the result is never JSON.
+            _ if both(SqlType::PgJson) && [&a, &b].into_iter().any(is_container) => "jsonb_concat",
             _ if both(SqlType::Bytes) => {
                 let hex = |bytes| Ok(call("hex", [self.convert(bytes, &SqlType::Bytes)?.expr]));
                 let digits: Result<Vec<_>> = [a, b].into_iter().map(hex).collect();
@@ -208,7 +211,7 @@ impl Postgres {
     /// fails, which the statement's run must report.
     pub fn elements(&self, list: &Typed) -> Result<Option<Vec<Typed>>> {
         let SqlType::List(of) = &list.ty else { return Ok(None) };
-        if of.physical().is_nested() || matches!(**of, SqlType::Json | SqlType::Null) {
+        if of.physical().is_nested() || of.is_json() || **of == SqlType::Null {
             return Ok(None);
         }
         let is_plain = of.is_integer() || matches!(**of, SqlType::String | SqlType::PgUuid);
@@ -243,7 +246,7 @@ impl Postgres {
                     kernel("_pg_index", [self.convert(index, &SqlType::Int)?.expr], SqlType::Int);
                 physical::call("list_get", vec![value, index])
             }
-            (SqlType::Json, _) => {
+            (SqlType::Json | SqlType::PgJson, _) => {
                 let path = kernel("make_array", [self.text(index)?.expr], list_of(SqlType::String));
                 self.call("#>", vec![value, path])
             }

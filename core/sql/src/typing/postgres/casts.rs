@@ -4,11 +4,12 @@ use super::super::{self as engine, Typed, literal};
 use super::integers::narrowed;
 use super::time::{self, is_timestamp, micros, of_micros};
 use super::types::{Modifier, WHOLE_NUMERIC};
-use super::{Target, each, evaluate, kernel, list_of, null, type_name};
+use super::{Target, each, evaluate, kernel, list_of, null, real, type_name};
 use crate::Postgres;
 use crate::system::types::{SystemType, pg_type};
 use SqlType::{
-    Bool, Bytes, Date, Float, Int, Integer, Json, List, Null, PgInterval, PgUuid, SmallInt, Time,
+    Bool, Bytes, Date, Float, Int, Integer, Json, List, Null, PgInterval, PgJson, PgUuid, Real,
+    SmallInt, Time,
 };
 use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Decimal;
@@ -70,7 +71,7 @@ impl Postgres {
         let Typed { expr, ty, .. } = self.convert(value, to)?;
         let unit = |digits: u32| lit(10i64.pow(6 - digits));
         Ok(match modifier {
-            Modifier::None | Modifier::AnyScale => Typed::new(expr, ty),
+            Modifier::None | Modifier::AnyScale | Modifier::Composite => Typed::new(expr, ty),
             Modifier::Named(_) => {
                 Typed::new(expr, ty).with_system_type(Some(SystemType::Plain(pg_type(target))))
             }
@@ -81,6 +82,10 @@ impl Postgres {
                 let units =
                     call("div", [call("+", [Typed::new(expr, ty).micros(), half]), unit(digits)]);
                 Typed::of_micros(call("*", [units, unit(digits)]))
+            }
+            Modifier::Precision(digits) if ty == PgInterval => {
+                let interval = time::packed(Typed::new(expr, ty));
+                time::of_packed(call("_pg_round_interval", [interval, unit(digits)]))
             }
             Modifier::Precision(digits) => {
                 let time = micros(Typed::new(expr, ty.clone()));
@@ -96,16 +101,27 @@ impl Postgres {
             (Null, _) => Ok(null(to)),
             (SmallInt, Integer) => Ok(value.with_type(Integer)),
             (_, SmallInt | Integer) => Ok(narrowed(self.convert(value, &Int)?, to)),
-            (SmallInt | Integer, _) => self.convert(value.widened(), to),
+            (SmallInt | Integer, _) => self.convert(value.with_bigints(), to),
             (_, &TEXT) => self.text(value),
             (&TEXT, _) => self.parse(value, to),
+            (Real, SqlType::Decimal { .. } | SqlType::Numeric) => {
+                let digits = call("_pg_real_digits", [value.expr]).cast(Float.physical());
+                self.convert(Typed::new(digits, Float), to)
+            }
+            (Real, _) if !to.is_json() => self.convert(real::as_double(value), to),
+            (_, Real) => self.convert(value, &Float).map(real::rounded),
+            (PgJson, Json) => self.parse(self.text(value)?, to),
+            (PgJson, _) => self.convert(value.widened(), to),
             (List(_), List(of))
                 if evaluate(&call("cardinality", [value.expr.clone()])) == Some(Some(0.into())) =>
             {
                 Ok(Typed::new(call("make_array", []).cast(to.physical()), list_of((**of).clone())))
             }
-            (List(from), List(of)) if matches!(**from, List(_)) && **of == TEXT => {
-                Err(no_text(&value))
+            // PostgreSQL's type of an array does not say how many dimensions it has.
+            (List(from), List(of))
+                if matches!(**from, List(_)) && !of.physical().is_nested() && !of.is_json() =>
+            {
+                each(value, &|element| self.convert(element, to))
             }
             (List(_), List(of)) => each(value, &|element| self.convert(element, of)),
             (Float, SqlType::Decimal { .. }) => Ok(Typed::new(
@@ -132,7 +148,7 @@ impl Postgres {
             (Json, _) if is_timestamp(to) || matches!(to, PgInterval | PgUuid) => {
                 self.parse(kernel("_pg_json_text", [value.expr], TEXT), to)
             }
-            (_, Json) => self.to_json(value),
+            (_, Json | PgJson) => self.to_json(value, to),
             (from, _)
                 if [from, to]
                     .iter()
@@ -162,6 +178,8 @@ impl Postgres {
             Bool => kernel("_pg_bool", [e], Bool),
             Bytes => kernel("_pg_bytes", [e], Bytes),
             Json => kernel("_pg_json", [e], Json),
+            PgJson => kernel("_pg_raw_json", [e], PgJson),
+            Real => kernel("_pg_parse_real", [e], Real),
             PgUuid => kernel("_pg_uuid", [e], PgUuid),
             Time => Typed::of_micros(call("_pg_parse_time", [e])),
             PgInterval => time::of_packed(call("_pg_interval", [e])),
@@ -190,6 +208,7 @@ impl Postgres {
         let is_cast =
             matches!(to, SqlType::PgTimestamp | SqlType::PgTimestampTz | SqlType::Numeric);
         let probe = match to {
+            Float => call("_pg_float", [lit(written.as_str())]),
             _ if is_cast => parsed.expr.clone().cast(wellhead_expr::Type::String),
             _ if is_time => parsed.expr.clone().cast(wellhead_expr::Type::Int),
             _ => parsed.expr.clone(),
@@ -207,7 +226,7 @@ impl Postgres {
             Some(Some(text)) if is_cast => {
                 Ok(Typed::new(lit(text).cast(to.physical()), to.clone()))
             }
-            Some(Some(value)) if *to != Json => Ok(Typed::new(lit(value), to.clone())),
+            Some(Some(value)) if !to.is_json() => Ok(Typed::new(lit(value), to.clone())),
             _ => Ok(parsed),
         }
     }
@@ -228,25 +247,50 @@ impl Postgres {
 
     /// The cast to text.
     pub(super) fn text(&self, value: Typed) -> Result<Typed> {
-        let value = value.widened();
+        let value = value.with_bigints();
         let text = |name, value: Typed| Ok(kernel(name, [value.expr], TEXT));
         match &value.ty {
             Null => Ok(null(&TEXT)),
             &TEXT | Time | PgInterval | PgUuid => Ok(value.with_type(TEXT)),
             Float => text("_pg_float_text", value),
+            Real => text("_pg_real_text", value),
             Json => text("_pg_json_print", value),
+            PgJson => text("_pg_raw_json_print", value),
             // Its zeros are those of the type, and not of the value.
             &super::types::FIXED_NUMERIC => {
                 let trimmed = call("rtrim", [engine::cast(value, &TEXT)?.expr, lit("0")]);
                 Ok(kernel("rtrim", [trimmed, lit(".")], TEXT))
             }
             Bytes => Ok(kernel("||", [lit("\\x"), call("hex", [value.expr])], TEXT)),
-            List(of) if matches!(**of, List(_) | SqlType::Struct(_)) => Err(no_text(&value)),
+            List(of) if matches!(**of, List(_)) => {
+                text("_pg_arrays_text", each(value, &|element| self.text(element))?)
+            }
             List(_) => text("_pg_array_text", each(value, &|element| self.output(element))?),
-            SqlType::Struct(_) => Err(no_text(&value)),
+            SqlType::Struct(_) => self.of_fields(value, &|fields| {
+                let texts = fields.into_iter().map(|(_, field)| Ok(self.output(field)?.expr));
+                let texts = call("make_array", texts.collect::<Result<Vec<_>>>()?);
+                Ok(kernel("_pg_row_text", [texts], TEXT))
+            }),
             ty if is_timestamp(ty) && *ty != Date => Ok(self.print_timestamp(value, false)),
             _ => engine::cast(value, &TEXT),
         }
+    }
+
+    /// Computes a value from the names and values of a row's fields. It is null if the row is.
+    pub(super) fn of_fields(
+        &self,
+        row: Typed,
+        compute: &dyn Fn(Vec<(Typed, Typed)>) -> Result<Typed>,
+    ) -> Result<Typed> {
+        let SqlType::Struct(members) = &row.ty else { unreachable!("it is a row") };
+        row.check_copies("a function of a row", members.len() + 1)?;
+        let mut fields = Vec::new();
+        for (name, _) in members {
+            let name = literal(name.as_str().into());
+            fields.push((name.clone(), self.subscript(row.clone(), name)?));
+        }
+        let is_given = engine::physical::call("is_not_null", vec![row])?;
+        engine::case(vec![(is_given, compute(fields)?)], None)
     }
 
     /// The text that `concat`, `format` and arrays have. It differs only for a boolean.
@@ -260,14 +304,6 @@ impl Postgres {
         let zone = lit(self.zone_of(&value.ty));
         kernel("_pg_print_timestamp", [micros(value), zone, lit(is_json)], TEXT)
     }
-}
-
-fn no_text(value: &Typed) -> Error {
-    let ty = type_name(&value.ty);
-    Error::sql(
-        SqlState::FeatureNotSupported,
-        format!("the text of a value of type {ty} is not supported: use to_jsonb"),
-    )
 }
 
 /// Refuses the values of PostgreSQL that our types do not have, and names the alternative.

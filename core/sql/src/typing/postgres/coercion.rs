@@ -3,11 +3,11 @@
 use super::super::{self as engine, Typed, decimals, literal, physical};
 use super::integers::Width;
 use super::time::{interval_length, is_timestamp, micros};
-use super::{constant_int, kernel, list_of, mismatch, number, type_name};
+use super::{constant_int, each, kernel, list_of, mismatch, number, real, type_name};
 use crate::Postgres;
 use SqlType::{
-    Date, Float, Int, Json, List, Null, Numeric, PgInterval, PgTimestamp, PgTimestampTz, PgUuid,
-    Timestamp,
+    Date, Float, Int, Json, List, Null, Numeric, PgInterval, PgJson, PgTimestamp, PgTimestampTz,
+    PgUuid, Real, Timestamp,
 };
 use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::{Expr, Scalar, call};
@@ -16,6 +16,32 @@ use wellhead_expr::logical::SqlType;
 /// Whether it takes the type that its place needs.
 pub(super) fn is_untyped(value: &Typed) -> bool {
     value.ty == Null || value.text().is_some()
+}
+
+/// A `real` as a `double precision`, and a `json` as a `jsonb`. Any other value is unchanged.
+pub(super) fn plain(value: Typed) -> Typed {
+    if value.ty == PgJson { value.with_type(Json) } else { real::as_double(value) }
+}
+
+/// One of the values that equal this one, and the same for all of them. None if the engines find
+/// equal values of its type by themselves.
+pub fn canonical(value: &Typed) -> Option<Typed> {
+    match &value.ty {
+        Json | PgJson => Some(kernel("_pg_json_canonical", [value.expr.clone()], value.ty.clone())),
+        PgInterval => {
+            let interval = super::packed(value.clone());
+            Some(super::of_packed(call("_pg_justify", [interval, true.into(), true.into()])))
+        }
+        List(of) if matches!(**of, Json | PgJson | PgInterval) => {
+            each(value.clone(), &|element| Ok(canonical(&element).unwrap_or(element))).ok()
+        }
+        _ => None,
+    }
+}
+
+/// What a group is found by, if users would not recognize the [`canonical`] value.
+pub fn group_key(value: &Typed) -> Option<Typed> {
+    (value.ty == PgInterval).then(|| interval_length(value.clone()))
 }
 
 /// Whether the engine's functions and coercions would misread a value of this type.
@@ -27,14 +53,14 @@ impl Postgres {
     /// Converts an argument to the type of its parameter.
     pub(super) fn coerce(&self, value: Typed, to: &SqlType) -> Result<Typed> {
         let widens = match (&value.ty, to) {
-            (Int, SqlType::Decimal { .. }) | (Int | SqlType::Decimal { .. } | Numeric, Float) => {
-                true
-            }
+            (Int, SqlType::Decimal { .. })
+            | (Int | SqlType::Decimal { .. } | Numeric | Real, Float) => true,
             (Date, PgTimestamp) | (Date | PgTimestamp | Timestamp, PgTimestampTz) => true,
             (List(of), List(_)) if **of == Null => true,
             (PgUuid, SqlType::String) => true,
             // A loaded column is JSON if its values have several types.
-            (Json, SqlType::String | Int | Float) => return engine::cast(value, to),
+            (Json | PgJson, SqlType::String | Int | Float) => return engine::cast(value, to),
+            (PgJson, Json) => return Ok(value),
             (from, _) => from == to,
         };
         if widens || is_untyped(&value) {
@@ -54,12 +80,21 @@ impl Postgres {
         let common = match typed.first() {
             None => return Ok(values),
             Some(_) if all(SqlType::is_numeric) && has(&Float) => Float,
+            Some(_) if all(SqlType::is_numeric) && has(&Real) => Real,
+            Some(_) if has(&PgJson) && !all(|ty| *ty == PgJson) => {
+                return self.align(values.into_iter().map(plain).collect());
+            }
             Some(_) if all(SqlType::is_numeric) && has(&Numeric) => Numeric,
             Some(_) if all(SqlType::is_numeric) => {
                 return values.into_iter().map(read_number).collect();
             }
             Some(Timestamp) if has_literal => PgTimestampTz,
-            Some(Json) if !values.iter().filter_map(Typed::text).all(is_json) => return Ok(values),
+            Some(Json | PgJson) if !values.iter().filter_map(Typed::text).all(is_json) => {
+                return Ok(values.into_iter().map(plain).collect());
+            }
+            Some(_) if has(&Real) && has(&Json) => {
+                return Ok(values.into_iter().map(plain).collect());
+            }
             Some(&first) if typed.iter().all(|ty| *ty == first) => first.clone(),
             Some(_) if all(|ty| matches!(ty, Date | PgTimestamp)) => PgTimestamp,
             Some(_) if all(is_timestamp) => PgTimestampTz,
@@ -87,7 +122,7 @@ impl Postgres {
 
     /// The type of a column with these values.
     pub fn common_type(&self, values: &[Typed]) -> Result<SqlType> {
-        let wide = values.iter().cloned().map(Typed::widened).collect();
+        let wide = values.iter().cloned().map(Typed::with_bigints).collect();
         Ok(Width::of_values(values).of_type(engine::common_type(&self.align(wide)?)?))
     }
 
@@ -98,7 +133,7 @@ impl Postgres {
             ("greatest" | "least", Some(PgInterval)) => {
                 Ok(super::of_packed(call(function, values.into_iter().map(super::packed))))
             }
-            ("nullif", Some(PgInterval | Json | Numeric)) if values.len() == 2 => {
+            ("nullif", Some(PgInterval | Json | PgJson | Numeric)) if values.len() == 2 => {
                 let first = values[0].clone();
                 self.case(vec![(self.compare("=", values)?, literal(Scalar::Null))], Some(first))
             }
@@ -110,12 +145,15 @@ impl Postgres {
         let (conditions, mut values): (Vec<_>, Vec<_>) = when.into_iter().unzip();
         values.extend(otherwise);
         let width = Width::of_values(&values);
-        let mut values = self.align(values.into_iter().map(Typed::widened).collect())?.into_iter();
+        let mut values =
+            self.align(values.into_iter().map(Typed::with_bigints).collect())?.into_iter();
         let when = conditions.into_iter().zip(&mut values).collect();
         Ok(width.apply(engine::case(when, values.next())?))
     }
 
     pub(super) fn compare(&self, function: &str, values: Vec<Typed>) -> Result<Typed> {
+        let are_reals = values.iter().all(|value| value.ty == Real || is_untyped(value));
+        let values = if are_reals { values } else { values.into_iter().map(plain).collect() };
         let has_millis = values.iter().any(|value| value.ty == Timestamp);
         let (written, values) = (values.clone(), self.align(values)?);
         let is_equality = matches!(function, "=" | "!=" | "is_distinct" | "in");
@@ -174,7 +212,7 @@ impl Postgres {
 /// Reads a string literal that stands beside a number.
 pub(super) fn read_number(value: Typed) -> Result<Typed> {
     let Some(text) = value.text() else { return Ok(value) };
-    number(text.trim()).map(Typed::widened).map_err(|_| {
+    number(text.trim()).map(Typed::with_bigints).map_err(|_| {
         Error::sql(SqlState::InvalidTextRepresentation, format!("'{text}' is not a number"))
     })
 }

@@ -2,11 +2,14 @@
 //! unless both have the same meaning.
 
 use super::super::{self as engine, Typed};
-use super::coercion::{is_opaque_to_engine, is_untyped};
+use super::coercion::{is_opaque_to_engine, is_untyped, plain};
 use super::integers::Width;
 use super::time::{from_engine, of_micros, to_engine};
 use super::types::WHOLE_NUMERIC;
-use super::{arithmetic, arrays, each, json, list_of, strings, time_functions, type_name};
+use super::{
+    Target, arithmetic, arrays, each, json, json_text, kernel, list_of, strings, time_functions,
+    type_name,
+};
 use crate::Postgres;
 use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::{Expr, functions, lambda};
@@ -17,13 +20,17 @@ use wellhead_expr::logical::SqlType;
 pub(super) type Definition =
     (&'static [&'static str], &'static [Parameter], fn(&Postgres, Vec<Typed>) -> Result<Typed>);
 
-const TABLES: [&[Definition]; 5] = [
+const TABLES: [&[Definition]; 6] = [
     time_functions::DEFINITIONS,
+    arrays::DEFINITIONS,
     arithmetic::DEFINITIONS,
     strings::DEFINITIONS,
     json::DEFINITIONS,
-    arrays::DEFINITIONS,
+    json_text::DEFINITIONS,
 ];
+
+/// The names of the types that can be called, as in `float8(n)`.
+const CASTS: [&str; 7] = ["bool", "float4", "float8", "int2", "int4", "int8", "text"];
 
 /// The engine's functions that PostgreSQL has with the same meaning.
 #[rustfmt::skip]
@@ -75,8 +82,25 @@ pub(super) enum Parameter {
 impl Postgres {
     /// Types a call of a function or an operator.
     pub fn call(&self, name: &str, args: Vec<Typed>) -> Result<Typed> {
+        match (name, &args[..]) {
+            ("pg_typeof", [value]) => {
+                let name = if is_untyped(value) {
+                    "unknown".into()
+                } else {
+                    type_name(&value.ty).replace("[][]", "[]")
+                };
+                return Ok(kernel("concat", [name.into()], SqlType::String));
+            }
+            // A field keeps the width of its integer.
+            ("row" | "named_struct" | "json_get", _) => return self.wide_call(name, args),
+            (_, [value]) if CASTS.contains(&name) => {
+                return self.cast(value.clone(), &Target::parse(name)?);
+            }
+            _ => {}
+        }
+
         let width = Width::of_call(name, &args);
-        Ok(width.apply(self.wide_call(name, args.into_iter().map(Typed::widened).collect())?))
+        Ok(width.apply(self.wide_call(name, args.into_iter().map(Typed::with_bigints).collect())?))
     }
 
     /// Types a call whose integers are all `bigint`.
@@ -86,6 +110,11 @@ impl Postgres {
         }
 
         let spelled = with_jsonb(name);
+        if spelled != name
+            && let Some(first) = args.first_mut().filter(|arg| is_untyped(arg))
+        {
+            *first = self.convert(first.clone(), &SqlType::PgJson)?;
+        }
         let mut candidates = definitions(&spelled).peekable();
         if candidates.peek().is_some() {
             let mut first_error = None;
@@ -118,7 +147,11 @@ impl Postgres {
             }
             ("if", 3) => self.case(vec![(args.remove(0), args.remove(0))], args.pop()),
             _ if CONFLICTING.contains(&name) => Err(no_signature(name, &args)),
+            ("abs", 1) if args[0].ty == SqlType::Real => {
+                Ok(kernel("abs", [args.remove(0).expr], SqlType::Real))
+            }
             _ if SHARED.contains(&name) => {
+                let args: Vec<_> = args.into_iter().map(plain).collect();
                 match args.iter().find(|arg| is_opaque_to_engine(&arg.ty)) {
                     Some(_) => Err(no_signature(name, &args)),
                     None => engine::call(name, args),
@@ -173,7 +206,7 @@ impl Postgres {
             (P::Exact, T::Int | T::Null) => WHOLE_NUMERIC,
             (P::Numeric | P::Exact | P::Array | P::Date | P::Local, _) => return None,
             (P::Interval, T::Time) => return Some(self.convert(arg, &T::PgInterval)),
-            (P::Json, T::Struct(_) | T::Map(..)) => return Some(self.to_json(arg)),
+            (P::Json, T::Struct(_) | T::Map(..)) => return Some(self.to_json(arg, &T::Json)),
             (P::Bool, _) => T::Bool,
             (P::Int, _) => T::Int,
             (P::Float, _) => T::Float,
@@ -204,10 +237,12 @@ pub fn borrowed_call(name: &str, args: Vec<Typed>) -> Result<Typed> {
     }
 }
 
-/// `json_typeof` is `jsonb_typeof`. The engine's functions with `json_` stay as they are.
+/// `json_each` has the definition of `jsonb_each`, which looks at the type of its argument. The
+/// engine's functions with `json_` stay as they are.
 fn with_jsonb(name: &str) -> String {
     let twin = name.replacen("json", "jsonb", 1);
-    if definitions(&twin).next().is_some() { twin } else { name.to_owned() }
+    let is_defined = |name: &str| definitions(name).next().is_some();
+    if is_defined(&twin) && !is_defined(name) { twin } else { name.to_owned() }
 }
 
 fn definitions(name: &str) -> impl Iterator<Item = &'static Definition> {
@@ -215,7 +250,9 @@ fn definitions(name: &str) -> impl Iterator<Item = &'static Definition> {
 }
 
 pub fn is_function(name: &str) -> bool {
-    definitions(&with_jsonb(name)).next().is_some() || ["scale", "trim_scale"].contains(&name)
+    definitions(&with_jsonb(name)).next().is_some()
+        || ["pg_typeof", "scale", "trim_scale"].contains(&name)
+        || CASTS.contains(&name)
 }
 
 fn no_signature(name: &str, args: &[Typed]) -> Error {
@@ -242,8 +279,8 @@ mod tests {
 
     /// The binder or the grammar defines these, or they are helpers of other definitions.
     const ELSEWHERE: &str = "!= % * + - / < <= <> = > >= || and case coalesce exact \
-        gen_random_uuid greatest ilike json_delete least not nullif or pairs_to_jsonb position \
-        random similar unnest";
+        gen_random_uuid greatest ilike json_delete least not nullif or pairs_to_json \
+        pairs_to_jsonb pg_typeof position random rows_to_json similar unnest";
 
     #[test]
     fn the_reference_lists_the_functions_of_postgres() {
@@ -255,7 +292,9 @@ mod tests {
         let defined = TABLES.into_iter().flatten().flat_map(|(names, ..)| *names).chain(SHARED);
         let defined = defined.map(|name| name.trim_start_matches('_').to_owned());
 
-        let is_here = |name: &String| !ELSEWHERE.split(' ').any(|other| other == name);
+        let is_here = |name: &String| {
+            !name.ends_with(" VARIADIC") && !ELSEWHERE.split(' ').any(|other| other == name)
+        };
         let listed: BTreeSet<_> = listed.filter(is_here).collect();
         let defined: BTreeSet<_> = defined.filter(is_here).collect();
         let differing: Vec<_> = listed.symmetric_difference(&defined).collect();

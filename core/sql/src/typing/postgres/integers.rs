@@ -26,13 +26,14 @@ const COUNTING: &[&str] = &[
     "length", "char_length", "character_length", "octet_length", "bit_length", "strpos", "ascii",
     "array_length", "array_lower", "array_upper", "array_position", "cardinality",
     "json_array_length", "jsonb_array_length", "num_nulls", "num_nonnulls", "width_bucket",
-    "regexp_count", "regexp_instr", "array_positions", "min_scale",
+    "regexp_count", "regexp_instr", "array_positions", "min_scale", "get_byte",
 ];
 
 impl Typed {
     /// The same value with `bigint` for its narrower integers.
-    pub(crate) fn widened(self) -> Typed {
-        Typed { ty: self.ty.widened(), ..self }
+    pub(super) fn with_bigints(self) -> Typed {
+        let widen = |ty: &SqlType| if ty.is_integer() { Int } else { ty.clone() };
+        Typed { ty: self.ty.map_scalars(&widen), ..self }
     }
 }
 

@@ -13,12 +13,15 @@ mod coercion;
 mod functions;
 mod integers;
 mod json;
+mod json_text;
 pub(super) mod numeric;
+pub(super) mod real;
 mod strings;
 mod time;
 mod time_functions;
 mod types;
 
+pub use coercion::{canonical, group_key};
 pub use functions::{borrowed_call, is_borrowed, is_function};
 pub(super) use time::{elapsed, interval_length, of_packed, packed};
 pub use time::{fixed_micros, from_engine, micros, of_micros, to_engine};

@@ -24,7 +24,7 @@ pub(in crate::typing) fn key(value: Typed) -> Typed {
 }
 
 fn is_exact(value: &Typed) -> bool {
-    is_untyped(value) || value.ty.is_numeric() && value.ty != Float
+    is_untyped(value) || value.ty.is_numeric() && !value.ty.is_float()
 }
 
 impl Postgres {
@@ -44,7 +44,7 @@ impl Postgres {
             _ if !has_numeric => return None,
 
             _ if OF_FLOATS.contains(&name) => return Some(self.of_floats(name, args)),
-            ("+" | "-" | "*" | "/" | "%", [a, b]) if a.ty == Float || b.ty == Float => {
+            ("+" | "-" | "*" | "/" | "%", [a, b]) if a.ty.is_float() || b.ty.is_float() => {
                 return Some(self.of_floats(name, args));
             }
             _ if !args.iter().all(is_exact) => return None,

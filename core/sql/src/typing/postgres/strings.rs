@@ -3,12 +3,13 @@
 use super::super::literals::{int, string};
 use super::super::{self as engine, Typed, physical};
 use super::functions::Definition;
-use super::functions::Parameter::{Any, Bytes, Int, More, Text};
+use super::functions::Parameter::{Any, Array, Bytes, Int, More, Text};
 use super::{each, evaluate, kernel, list_of};
 use crate::Postgres;
 use wellhead_base::{Error, Result, SqlState};
-use wellhead_expr::expr::{Expr, call, lit};
+use wellhead_expr::expr::{Expr, Scalar, call, lit};
 use wellhead_expr::logical::SqlType;
+use wellhead_expr::postgres::pattern;
 
 const TEXT: SqlType = SqlType::String;
 
@@ -21,6 +22,19 @@ pub(super) const DEFINITIONS: &[Definition] = &[
         Ok(kernel("substr", [a.remove(0).expr, start], TEXT))
     }),
     (&["substr", "substring"], &[Text, Int, Int], |_, a| physical::call("_pg_substring", a)),
+    (&["substr", "substring"], &[Bytes, Int], |pg, mut a| {
+        a.push(int(i32::MAX.into()));
+        pg.call("substr", a)
+    }),
+    // Each byte is two digits.
+    (&["substr", "substring"], &[Bytes, Int, Int], |_, a| {
+        let doubled = |at: usize| call("*", [a[at].expr.clone(), lit(2)]);
+        let digits = call("hex", [a[0].expr.clone()]);
+        let part = call("_pg_substring", [digits, call("-", [doubled(1), lit(1)]), doubled(2)]);
+        Ok(kernel("unhex", [part], SqlType::Bytes))
+    }),
+    (&["get_byte"], &[Bytes, Int], |_, a| physical::call("_pg_get_byte", a)),
+    (&["set_byte"], &[Bytes, Int, Int], |_, a| physical::call("_pg_set_byte", a)),
     (&["overlay"], &[Text, Text, Int], |pg, mut a| {
         a.push(physical::call("length", vec![a[1].clone()])?);
         pg.call("overlay", a)
@@ -40,6 +54,21 @@ pub(super) const DEFINITIONS: &[Definition] = &[
     (&["format"], &[Text, More], |pg, mut a| {
         let values = outputs(pg, a.split_off(1))?.into_iter().map(|value| value.expr);
         Ok(kernel("_pg_format", [a.remove(0).expr, call("make_array", values)], TEXT))
+    }),
+    (&["concat VARIADIC"], &[Array], |pg, a| {
+        pg.call("array_to_string", [a, vec![string("")]].concat())
+    }),
+    (&["concat_ws VARIADIC"], &[Text, Array], |pg, a| {
+        pg.call("array_to_string", a.into_iter().rev().collect())
+    }),
+    (&["format VARIADIC"], &[Text, Array], |pg, mut a| {
+        let values = each(a.remove(1), &|value| pg.output(value))?;
+        let values = call("coalesce", [values.expr, call("make_array", [])]);
+        Ok(kernel("_pg_format", [a.remove(0).expr, values], TEXT))
+    }),
+    (&["quote_ident"], &[Text], |pg, a| {
+        let is_given = physical::call("is_not_null", a.clone())?;
+        engine::case(vec![(is_given, pg.call("format", [vec![string("%I")], a].concat())?)], None)
     }),
     (&["quote_nullable"], &[Any], |pg, mut a| {
         pg.call("format", vec![string("%L"), pg.text(a.remove(0))?])
@@ -71,7 +100,14 @@ pub(super) const DEFINITIONS: &[Definition] = &[
             vec![physical::call("_pg_regexp_matches", translated(a, "")?)?],
         )
     }),
-    (&["regexp_substr"], &[Text, Text], |_, a| physical::call("regexp_substr", translated(a, "")?)),
+    (&["regexp_substr"], &[Text, Text], |pg, mut a| {
+        let plain = translated(a.clone(), "")?;
+        if is_plain(&plain[1]) {
+            return physical::call("regexp_substr", plain);
+        }
+        a.push(int(1));
+        pg.call("regexp_substr", a)
+    }),
     (&["regexp_count"], &[Text, Text, Int, More], |pg, a| {
         let [text, pattern, start] = search(pg, a, &[1], 1)?;
         Ok(kernel("_pg_regexp_count", [text, pattern, start], SqlType::Int))
@@ -100,14 +136,18 @@ pub(super) const DEFINITIONS: &[Definition] = &[
         let [text, pattern, start, nth] = search(pg, a, &[1, 1], 2)?;
         Ok(kernel("_pg_regexp_replace_from", [text, pattern, replacement, start, nth], TEXT))
     }),
-    (&["encode"], &[Bytes, Text], |_, a| by_encoding(a, ["hex", "_pg_base64"])),
+    (&["encode"], &[Bytes, Text], |_, a| by_encoding(a, ["hex", "_pg_base64", "_pg_escape"])),
     (&["decode"], &[Text, Text], |_, mut a| {
-        a[0].expr = call("replace", [a[0].expr.clone(), lit("\n"), lit("")]);
-        by_encoding(a, ["unhex", "unbase64"])
+        if !a[1].text().is_some_and(|name| name.eq_ignore_ascii_case("escape")) {
+            a[0].expr = call("replace", [a[0].expr.clone(), lit("\n"), lit("")]);
+        }
+        by_encoding(a, ["unhex", "unbase64", "_pg_bytes"])
     }),
     (&["convert_to"], &[Text, Text], |_, a| recode(a, &SqlType::Bytes)),
     (&["convert_from"], &[Bytes, Text], |_, a| recode(a, &TEXT)),
     (&["sha256"], &[Bytes], |_, a| engine::call("sha256", a)),
+    (&["sha224"], &[Bytes], |_, a| physical::call("_pg_sha224", a)),
+    (&["sha384"], &[Bytes], |_, a| physical::call("_pg_sha384", a)),
     (&["sha512"], &[Bytes], |_, a| engine::call("sha512", a)),
 ];
 
@@ -123,19 +163,35 @@ fn split(args: Vec<Typed>) -> Result<Typed> {
 }
 
 /// A text and its pattern in the engine's syntax. A third argument replaces `flags`.
-fn translated(mut args: Vec<Typed>, flags: &str) -> Result<Vec<Typed>> {
-    let flags = args.split_off(2).pop().map_or(lit(flags), |flags| flags.expr);
+fn translated(args: Vec<Typed>, flags: &str) -> Result<Vec<Typed>> {
+    let has_alternatives = args[1].text().is_none_or(|pattern| pattern.contains('|'));
+    translated_with(args, flags, has_alternatives)
+}
+
+/// `needs_longest`: it matters which of a pattern's alternatives is taken.
+fn translated_with(mut args: Vec<Typed>, flags: &str, needs_longest: bool) -> Result<Vec<Typed>> {
+    let mut flags = args.split_off(2).pop().map_or(lit(flags), |flags| flags.expr);
+    let is_given = |e: &Expr| evaluate(e).is_some_and(|value| value.is_some());
+    if is_given(&flags) && !is_given(&call("_pg_pattern", [lit(""), flags.clone()])) {
+        let why = "a regular expression can have the flags c, g, i, m, n, p, s, t, w and x";
+        return Err(Error::sql(SqlState::InvalidParameterValue, why));
+    }
+
+    if needs_longest {
+        flags = call("||", [flags, lit(pattern::LONGEST_FLAG.to_string())]);
+    }
     let written = args[1].expr.clone();
     args[1].expr = call("_pg_pattern", [written.clone(), flags.clone()]);
-    let is_given = |e: &Expr| evaluate(e).is_some_and(|value| value.is_some());
     if is_given(&written) && is_given(&flags) && !is_given(&args[1].expr) {
-        return Err(Error::sql(
-            SqlState::InvalidRegularExpression,
-            "the regular expression is invalid, or has a back reference, a lookaround or a flag \
-             other than g, i, n and s",
-        ));
+        let why = "the regular expression is invalid";
+        return Err(Error::sql(SqlState::InvalidRegularExpression, why));
     }
     Ok(args)
+}
+
+/// Whether a translated pattern is a constant that the engine's faster functions accept.
+fn is_plain(translated: &Typed) -> bool {
+    matches!(evaluate(&translated.expr), Some(Some(Scalar::String(text))) if pattern::is_plain(&text))
 }
 
 /// The text, the translated pattern and the integers of a search, of which those that are missing
@@ -171,15 +227,21 @@ fn check_single_match(args: &[Typed]) -> Result<()> {
 }
 
 fn matches(args: Vec<Typed>, flags: &str) -> Result<Typed> {
-    physical::call("regexp_matches", translated(args, flags)?)
+    check_single_match(&args)?;
+    let args = translated_with(args, flags, false)?;
+    physical::call(if is_plain(&args[1]) { "regexp_matches" } else { "_pg_regexp_like" }, args)
 }
 
 fn first_match(args: Vec<Typed>) -> Result<Typed> {
+    check_single_match(&args)?;
     physical::call("_pg_regexp_match", translated(args, "")?)
 }
 
 fn regexp_split(args: Vec<Typed>) -> Result<Typed> {
-    physical::call("regexp_split_to_array", translated(args, "")?)
+    check_single_match(&args)?;
+    let args = translated(args, "")?;
+    let name = if is_plain(&args[1]) { "regexp_split_to_array" } else { "_pg_regexp_split" };
+    physical::call(name, args)
 }
 
 fn is_global(flags: Option<&Typed>) -> Expr {
@@ -200,12 +262,15 @@ fn replace(mut args: Vec<Typed>) -> Result<Typed> {
     physical::call("_pg_regexp_replace", args)
 }
 
-/// `functions` are those for `hex` and for `base64`.
-fn by_encoding(mut args: Vec<Typed>, functions: [&str; 2]) -> Result<Typed> {
+/// `functions` are those for `hex`, `base64` and `escape`.
+fn by_encoding(mut args: Vec<Typed>, functions: [&str; 3]) -> Result<Typed> {
     let name = args.remove(1).text().map(str::to_ascii_lowercase);
-    let at = ["hex", "base64"].iter().position(|known| name.as_deref() == Some(known));
+    let at = ["hex", "base64", "escape"].iter().position(|known| name.as_deref() == Some(known));
     let at = at.ok_or_else(|| {
-        Error::sql(SqlState::InvalidParameterValue, "the encoding must be 'hex' or 'base64'")
+        Error::sql(
+            SqlState::InvalidParameterValue,
+            "the encoding must be 'hex', 'base64' or 'escape'",
+        )
     })?;
     physical::call(functions[at], args)
 }

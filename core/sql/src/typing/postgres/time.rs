@@ -119,6 +119,7 @@ pub fn to_engine(value: Typed) -> Typed {
             literal.unwrap_or_else(|| Typed::of_packed(call("_interval", [value.expr])))
         }
         SqlType::Numeric => Typed::new(value.expr.cast(FIXED_NUMERIC.physical()), FIXED_NUMERIC),
+        SqlType::Real => super::real::as_double(value),
         _ => value.widened(),
     }
 }
@@ -153,7 +154,11 @@ impl Postgres {
         Ok(match (&a.ty, operator, &b.ty) {
             (Int | Time, "+", Date)
             | (PgInterval, "+", Date | Time | Timestamp | PgTimestamp | PgTimestampTz)
-            | (Int | Float | SqlType::Decimal { .. } | SqlType::Numeric, "*", PgInterval) => {
+            | (
+                Int | Float | SqlType::Real | SqlType::Decimal { .. } | SqlType::Numeric,
+                "*",
+                PgInterval,
+            ) => {
                 return self.time_arithmetic(operator, b, a);
             }
             (Date, "+" | "-", Int) => engine::call(operator, vec![a, b])?,

@@ -37,8 +37,8 @@ pub(super) const DEFINITIONS: &[Definition] = &[
     (&["date_trunc"], &[Text, Interval], |_, mut a| {
         Ok(of_packed(call("_pg_interval_trunc", [lit(unit(&a[0])?), packed(a.remove(1))])))
     }),
-    (&["date_bin"], &[Interval, Local, LocalOrDate], |_, a| Ok(bin(a, &PgTimestamp))),
-    (&["date_bin"], &[Interval, Instant, Instant], |_, a| Ok(bin(a, &PgTimestampTz))),
+    (&["date_bin"], &[Interval, Local, LocalOrDate], |_, a| bin(a, &PgTimestamp)),
+    (&["date_bin"], &[Interval, Instant, Instant], |_, a| bin(a, &PgTimestampTz)),
     (&["timezone"], &[Text, Local], |_, mut a| {
         let zone = checked_zone(a.remove(0))?;
         Ok(of_micros(call("_pg_to_instant", [micros(a.remove(0)), zone]), &PgTimestampTz))
@@ -162,6 +162,16 @@ fn probe(sample: Expr, why: impl FnOnce() -> String) -> Result<()> {
 fn extract(pg: &Postgres, mut args: Vec<Typed>) -> Result<Typed> {
     let (unit, value) = (unit(&args[0])?, args.remove(1));
     let lacks = |ty: &SqlType| format!("a value of type {} has no field '{unit}'", type_name(ty));
+    let is_of_clock = timestamp::unit_length(unit).is_some_and(|_| unit != "day");
+    let is_missing = match value.ty {
+        SqlType::Time => !is_of_clock && unit != "epoch",
+        SqlType::Date | PgTimestamp => unit.starts_with("timezone"),
+        _ => false,
+    };
+    if is_missing {
+        return Err(Error::sql(SqlState::FeatureNotSupported, lacks(&value.ty)));
+    }
+
     let whole = match &value.ty {
         SqlType::Time => {
             return extract(pg, vec![args.remove(0), pg.convert(value, &SqlType::PgInterval)?]);
@@ -206,10 +216,14 @@ fn truncate_instant(pg: &Postgres, args: Vec<Typed>) -> Result<Typed> {
     truncate(args, lit(pg.zone()), &PgTimestampTz)
 }
 
-fn bin(mut args: Vec<Typed>, ty: &SqlType) -> Typed {
+fn bin(mut args: Vec<Typed>, ty: &SqlType) -> Result<Typed> {
+    if time::constant_interval(&args[0]).is_some_and(|stride| stride.months != 0) {
+        let why = "a bin cannot have months or years: use date_trunc";
+        return Err(Error::sql(SqlState::FeatureNotSupported, why));
+    }
     let (stride, time, origin) =
         (packed(args.remove(0)), micros(args.remove(0)), micros(args.remove(0)));
-    of_micros(call("_pg_date_bin", [stride, time, origin]), ty)
+    Ok(of_micros(call("_pg_date_bin", [stride, time, origin]), ty))
 }
 
 fn age(pg: &Postgres, args: Vec<Typed>) -> Result<Typed> {

@@ -36,6 +36,8 @@ pub enum Modifier {
     AnyScale,
     /// A type of the catalog, such as `oid`, whose values are those of its [`SqlType`].
     Named(Base),
+    /// A row, or an array of rows or of arrays, that a client does not get as `jsonb`.
+    Composite,
 }
 
 impl From<SqlType> for Target {
@@ -67,6 +69,9 @@ impl Target {
         let (ty, modifier) = match words[..] {
             ["smallint" | "int2"] => (SqlType::SmallInt, Modifier::None),
             ["int" | "integer" | "int4"] => (SqlType::Integer, Modifier::None),
+            ["real" | "float4"] => (SqlType::Real, Modifier::None),
+            ["float"] if size.is_some_and(|bits| bits <= 24) => (SqlType::Real, Modifier::None),
+            ["json"] => (SqlType::PgJson, Modifier::None),
             ["numeric" | "decimal" | "dec"] if size.is_none() => {
                 (SqlType::Numeric, Modifier::AnyScale)
             }
@@ -85,12 +90,15 @@ impl Target {
                 _ => (SqlType::PgTimestampTz, precision),
             },
             ["time"] | ["time", "without", "time", "zone"] => (SqlType::Time, precision),
-            ["interval"] if size.is_none() => (SqlType::PgInterval, Modifier::None),
+            ["interval"] => (SqlType::PgInterval, precision),
             ["interval", ..] => return refuse("interval without fields"),
             ["timetz"] | ["time", ..] => return refuse("time or timestamptz"),
             ["char" | "character" | "bpchar"] => return refuse("text or varchar(n)"),
             ["serial" | "bigserial" | "smallserial"] => {
                 return refuse("uuid DEFAULT gen_random_uuid(), or bigint with your own numbers");
+            }
+            [array] if let Some(element) = array.strip_prefix('_') => {
+                return Target::parse(&format!("{element}[]"));
             }
             _ => (SqlType::from_ast(written)?, Modifier::None),
         };
@@ -130,6 +138,8 @@ pub fn type_name(ty: &SqlType) -> String {
         SqlType::String => "text",
         SqlType::Bytes => "bytea",
         SqlType::Json => "jsonb",
+        SqlType::PgJson => "json",
+        SqlType::Real => "real",
         SqlType::PgUuid => "uuid",
         SqlType::Time => "time without time zone",
         SqlType::PgTimestamp => "timestamp without time zone",

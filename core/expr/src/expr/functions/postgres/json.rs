@@ -12,6 +12,10 @@ pub(super) const TABLE: &[Function] = &[
     }),
     function!("_pg_json_print"(Json), INVALID, |r| Some(r.json(0)?.to_json(Layout::Line))),
     function!("_pg_json_key"(Json), INVALID, |r| Some(r.json(0)?.to_json(Layout::Key))),
+    // Equal values have equal texts.
+    function!("_pg_json_canonical"(Json), INVALID, |r| {
+        Some(JsonText(r.json(0)?.to_json(Layout::Key)))
+    }),
     function!("_pg_json_pretty"(Json), INVALID, |r| Some(r.json(0)?.to_json(Layout::Indented(0)))),
     function!("_pg_json_text"(Json), NULL, |r| r.json(0)?.to_text()),
     function!("_pg_json_string"(Text), NULL, |r| Some(JsonText::from(Json::String(

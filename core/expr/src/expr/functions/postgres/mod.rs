@@ -3,6 +3,7 @@
 //! Each computes one row at a time, from arguments that the dialect's typing has converted.
 
 mod json;
+mod json_text;
 mod numbers;
 mod numeric;
 mod text;
@@ -26,8 +27,11 @@ use arrow_array::{
 use std::sync::Arc;
 use wellhead_base::Result;
 
-pub(super) const TABLES: [&[Function]; 5] =
-    [numbers::TABLE, numeric::TABLE, text::TABLE, time::TABLE, json::TABLE];
+pub(super) const TABLES: [&[Function]; 6] =
+    [numbers::TABLE, numeric::TABLE, text::TABLE, time::TABLE, json::TABLE, json_text::TABLE];
+
+/// As for a series of integers.
+const SERIES_MAX: usize = 1_000_000;
 
 /// The pairs of which the first undoes the second. Typing keeps both, so that a group's expression
 /// stays recognizable inside others.

@@ -1,18 +1,20 @@
 //! Numbers and booleans.
 
-use super::super::{CHECK_INTEGER, CHECK_SMALLINT};
+use super::super::{CHECK_FLOAT, CHECK_INTEGER, CHECK_SMALLINT, arith::floats2};
 use super::{Function, INVALID, Kernel, Missing::Cast, NULL, Parameter, checked, function};
 use crate::Type;
+use crate::expr::checked::Fallible;
 use crate::expr::functions::row;
 use crate::expr::typed::{Args, BoundCall};
+use crate::failures::FailureKind;
 use crate::postgres::{number_template, text};
 use arrow_array::Float64Array;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
-use wellhead_base::Result;
 use wellhead_base::env::{Clock, Rng, SystemClock};
+use wellhead_base::{Error, Result};
 
 pub(super) const TABLE: &[Function] = &[
     function!("_pg_int"(Text), Cast("integer"), |r| r.text(0).trim().parse::<i64>().ok()),
@@ -20,15 +22,33 @@ pub(super) const TABLE: &[Function] = &[
     function!("_pg_store_float"(Text, Float), INVALID, |r| {
         Some(r.float(1)).filter(|x| x.is_finite())
     }),
+    function!("_pg_float"(Text), Cast("double precision"), |r| text::parse_float::<f64>(r.text(0))),
+    function!("_pg_parse_real"(Text), Cast("real"), |r| text::parse_float(r.text(0))
+        .map(text::real)),
+    function!("_pg_real"(Float), Cast("real"), |r| {
+        let (x, rounded) = (r.float(0), r.float(0) as f32);
+        let fits = rounded.is_finite() == x.is_finite() && (rounded == 0.0) == (x == 0.0);
+        fits.then(|| text::real(rounded))
+    }),
+    function!("_pg_real_value"(Float), NULL, |r| Some(f64::from(r.float(0) as f32))),
+    function!("_pg_real_text"(Float), NULL, |r| Some(text::of_real(r.float(0)))),
+    // A numeric takes 6 digits of a real.
+    function!("_pg_real_digits"(Float), NULL, |r| Some(format!("{:.5e}", r.float(0) as f32))),
+    function!("_pg_to_number"(Text, Text), Cast("numeric"), |r| {
+        number_template::parse(r.text(0), r.text(1))
+    }),
     function!("_pg_power"(Float, Float), INVALID, |r| {
         let (base, exponent) = (r.float(0), r.float(1));
         let has_infinite = !base.is_finite() || !exponent.is_finite();
-        Some(base.powf(exponent)).filter(|power| power.is_finite() || has_infinite)
+        let is_undefined =
+            base == 0.0 && exponent < 0.0 || base < 0.0 && exponent.floor() < exponent;
+        Some(base.powf(exponent)).filter(|x| !is_undefined && (x.is_finite() || has_infinite))
     }),
     row("_pg_int2", &[], (1, 1), "_pg_int2", |args| within(args, "smallint", 16)),
     row("_pg_int4", &[], (1, 1), "_pg_int4", |args| within(args, "integer", 32)),
     row(CHECK_SMALLINT, &[], (1, 1), CHECK_SMALLINT, |args| within(args, "smallint", 16)),
     row(CHECK_INTEGER, &[], (1, 1), CHECK_INTEGER, |args| within(args, "integer", 32)),
+    row(CHECK_FLOAT, &[], (3, 3), CHECK_FLOAT, without_overflow),
     function!("_pg_asinh"(Float), NULL, |r| Some(r.float(0).asinh())),
     function!("_pg_acosh"(Float), INVALID, |r| {
         (r.float(0) >= 1.0 || r.float(0).is_nan()).then(|| r.float(0).acosh())
@@ -81,6 +101,25 @@ fn within(args: &mut Args<'_>, ty: &'static str, bits: u32) -> Result<BoundCall>
         Ok(Arc::new(ints.unary_opt::<_, Int64Type>(|n| fits(n).then_some(n))))
     });
     Ok(BoundCall::Kernel(Type::Int, checked(args, &[Parameter::Int], Cast(ty), kernel)?))
+}
+
+/// Takes an operator and two floats.
+fn without_overflow(args: &mut Args<'_>) -> Result<BoundCall> {
+    let finite = |x: f64, a: f64, b: f64| (x, x.is_finite() || !a.is_finite() || !b.is_finite());
+    let (operator, kernel) = match args.constant_text(0) {
+        Some("+") => ("+", floats2(move |a, b| finite(a + b, a, b))),
+        Some("-") => ("-", floats2(move |a, b| finite(a - b, a, b))),
+        Some("*") => ("*", floats2(move |a, b| finite(a * b, a, b))),
+        Some("/") => {
+            ("/", floats2(move |a, b| (a / b, b != 0.0 && finite(a / b, a, b).1 || a.is_nan())))
+        }
+        _ => return Err(Error::invalid_arg("a check needs an operator")),
+    };
+    (1..3).try_for_each(|at| args.coerce(at, &Type::Float))?;
+
+    let kind = if operator == "/" { FailureKind::DivisionByZero } else { FailureKind::Overflow };
+    let kernel = Fallible::Function(operator, kind).check(kernel, vec![Type::Float; 2]);
+    Ok(BoundCall::Kernel(Type::Float, Arc::new(move |args, rows| kernel(&args[1..], rows))))
 }
 
 /// It takes a number that tells its calls apart, which its kernel does not get.

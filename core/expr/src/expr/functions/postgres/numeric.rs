@@ -35,6 +35,18 @@ pub(super) const TABLE: &[Function] = &[
     function!("_pg_numeric_power"(Numeric, Int), OVERFLOW, |r| {
         numeric::power(r.numeric(0)?, r.int(1))
     }),
+    // Each element is the text of a number.
+    function!("_pg_numeric_series"(Numeric, Numeric, Numeric), super::INVALID, |r| {
+        let (mut next, last) = (r.numeric(0)?, r.numeric(1)?);
+        let step = r.numeric(2).filter(|step| step.units() != 0)?;
+        let mut all = Vec::new();
+        while numeric::add(next, numeric::negate(last)?)?.units().signum() != step.units().signum()
+        {
+            all.push(Some(next.to_string()));
+            next = numeric::add(next, step).filter(|_| all.len() <= super::SERIES_MAX)?;
+        }
+        Some(all)
+    }),
     function!("_pg_numeric_neg"(Numeric), NULL, |r| numeric::negate(r.numeric(0)?)),
     function!("_pg_numeric_abs"(Numeric), NULL, |r| {
         r.numeric(0).and_then(|value| Decimal::new(value.units().abs(), value.scale()))

@@ -3,9 +3,10 @@
 use super::{Function, INVALID, Missing, Missing::Cast, NULL, Row, function};
 use crate::failures::FailureKind;
 use crate::limits::result_bytes_max;
-use crate::postgres::{pattern, text};
+use crate::postgres::pattern::{self, Captures};
+use crate::postgres::text;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use regex::Captures;
+use sha2::{Digest, Sha224, Sha384};
 use std::ops::Range;
 
 const BASE64_LINE_BYTES: usize = 57;
@@ -42,8 +43,24 @@ pub(super) const TABLE: &[Function] = &[
     }),
     function!("_pg_pattern"(Text, Text), INVALID, |r| pattern::translate(r.text(0), r.text(1))),
     function!("_pg_similar"(Text), INVALID, |r| pattern::of_similar(r.text(0))),
+    function!("_pg_regexp_like"(Text, Text), NULL, |r| {
+        Some(pattern::compile(r.text(1))?.is_match(r.text(0)))
+    }),
     function!("_pg_regexp_match"(Text, Text), NULL, |r| {
-        pattern::compile(r.text(1))?.captures(r.text(0)).map(|found| groups(&found))
+        pattern::compile(r.text(1))?.matches(r.text(0), Some(0)).next().map(|found| groups(&found))
+    }),
+    // An empty match at either end, or where the previous one has ended, does not split.
+    function!("_pg_regexp_split"(Text, Text), NULL, |r| {
+        let (whole, mut parts, mut start) = (r.text(0), Vec::new(), 0);
+        for found in pattern::compile(r.text(1))?.matches(whole, Some(0)) {
+            let range = found.get(0)?.range();
+            if range.end > start && range.start < whole.len() {
+                parts.push(Some(whole[start..range.start].to_owned()));
+                start = range.end;
+            }
+        }
+        parts.push(Some(whole[start..].to_owned()));
+        Some(parts)
     }),
     // Each match is the text of an array.
     function!("_pg_regexp_matches"(Text, Text), NULL, |r| {
@@ -52,9 +69,7 @@ pub(super) const TABLE: &[Function] = &[
             Some(text::of_array(&groups.iter().map(Option::as_deref).collect::<Vec<_>>()))
         };
         Some(
-            pattern::matches(&*pattern::compile(r.text(1))?, r.text(0))
-                .map(array)
-                .collect::<Vec<_>>(),
+            pattern::compile(r.text(1))?.matches(r.text(0), Some(0)).map(array).collect::<Vec<_>>(),
         )
     }),
     function!("_pg_regexp_replace"(Text, Text, Text, Bool), INVALID, |r| {
@@ -63,7 +78,7 @@ pub(super) const TABLE: &[Function] = &[
     // These start at a position, and take the number of a match and of its group. 0 is the whole.
     function!("_pg_regexp_count"(Text, Text, Int), INVALID, |r| {
         let regex = pattern::compile(r.text(1))?;
-        Some(pattern::matches_from(&regex, r.text(0), byte_at(r.text(0), r.int(2))?).count() as i64)
+        Some(regex.matches(r.text(0), byte_at(r.text(0), r.int(2))?).count() as i64)
     }),
     // The last argument asks for the position after the match.
     function!("_pg_regexp_instr"(Text, Text, Int, Int, Int, Int), INVALID, |r| {
@@ -86,6 +101,26 @@ pub(super) const TABLE: &[Function] = &[
     }),
     function!("_pg_array"(Text), Cast("array"), |r| text::parse_array(r.text(0))),
     function!("_pg_array_text"(Texts), NULL, |r| Some(text::of_array(&r.texts(0)))),
+    function!("_pg_arrays_text"(Texts), INVALID, |r| text::of_arrays(&r.texts(0))),
+    function!("_pg_row_text"(Texts), NULL, |r| Some(text::of_row(&r.texts(0)))),
+    function!("_pg_sha224"(Bytes), NULL, |r| Some(Sha224::digest(r.bytes(0)).to_vec())),
+    function!("_pg_sha384"(Bytes), NULL, |r| Some(Sha384::digest(r.bytes(0)).to_vec())),
+    function!("_pg_get_byte"(Bytes, Int), INVALID, |r| {
+        r.bytes(0).get(usize::try_from(r.int(1)).ok()?).map(|byte| i64::from(*byte))
+    }),
+    function!("_pg_set_byte"(Bytes, Int, Int), INVALID, |r| {
+        let mut bytes = r.bytes(0).to_vec();
+        *bytes.get_mut(usize::try_from(r.int(1)).ok()?)? = r.int(2) as u8;
+        Some(bytes)
+    }),
+    function!("_pg_escape"(Bytes), NULL, |r| {
+        let escape = |byte: &u8| match byte {
+            b'\\' => "\\\\".to_owned(),
+            0 | 128.. => format!("\\{byte:03o}"),
+            _ => char::from(*byte).to_string(),
+        };
+        Some(r.bytes(0).iter().map(escape).collect::<String>())
+    }),
     // The index from 0 of a subscript.
     function!("_pg_index"(Int), NULL, |r| r.int(0).checked_sub(1).filter(|at| *at >= 0)),
     // Unlike `greatest`, it is null if an argument is.
@@ -106,9 +141,9 @@ fn nth_match(r: Row<'_>) -> Option<Option<Range<usize>>> {
     let skipped = usize::try_from(r.int(3)).ok()?.checked_sub(1)?;
     let group = usize::try_from(r.int(4)).ok()?;
     // A pattern without groups is its own first group.
-    let group = if group == 1 && regex.captures_len() == 1 { 0 } else { group };
+    let group = if group == 1 && !regex.has_groups() { 0 } else { group };
 
-    let mut matches = pattern::matches_from(&regex, r.text(0), byte_at(r.text(0), r.int(2))?);
+    let mut matches = regex.matches(r.text(0), byte_at(r.text(0), r.int(2))?);
     Some(matches.nth(skipped).and_then(|found| Some(found.get(group)?.range())))
 }
 
@@ -116,7 +151,7 @@ fn nth_match(r: Row<'_>) -> Option<Option<Range<usize>>> {
 fn replace(r: Row<'_>, from: Option<usize>, skipped: usize, count: usize) -> Option<String> {
     let (regex, whole) = (pattern::compile(r.text(1))?, r.text(0));
     let (mut out, mut copied) = (String::new(), 0);
-    for found in pattern::matches_from(&regex, whole, from).skip(skipped).take(count) {
+    for found in regex.matches(whole, from).skip(skipped).take(count) {
         let range = found.get(0)?.range();
         out.push_str(&whole[copied..range.start]);
         pattern::expand(r.text(2), &found, &mut out);

@@ -3,7 +3,8 @@
 
 use super::super::row;
 use super::{
-    Function, INVALID, Missing::Cast, OUT_OF_CALENDAR, Parameter, Row, bind, checked, function,
+    Function, INVALID, Missing::Cast, OUT_OF_CALENDAR, Parameter, Row, SERIES_MAX, bind, checked,
+    function,
 };
 use crate::expr::eval::Kernel;
 use crate::expr::typed::{Args, BoundCall};
@@ -16,9 +17,6 @@ use arrow_array::types::Int64Type;
 use std::sync::Arc;
 use wellhead_base::Result;
 
-/// As for a series of integers.
-const SERIES_MAX: usize = 1_000_000;
-
 pub(super) const TABLE: &[Function] = &[
     row("_pg_micros", &[], (1, 1), "_pg_micros", micros),
     row("_pg_timestamp", &[], (1, 1), "_pg_timestamp", |args| of_micros(args, false)),
@@ -29,14 +27,15 @@ pub(super) const TABLE: &[Function] = &[
         false
     )),
     function!("_pg_instant_text"(Int), OUT_OF_CALENDAR, |r| timestamp::stored_text(r.int(0), true)),
-    function!("_pg_parse_timestamp"(Text, Text), Cast("timestamp"), |r| match zone(r, 1)? {
-        Some(zone) => timestamp::parse_instant(r.text(0), zone),
-        None => Some(timestamp::parse(r.text(0))?.0),
+    function!("_pg_parse_timestamp"(Text, Text), Cast("timestamp"), |r| {
+        let text = r.text(0);
+        let (local, written) =
+            timestamp::parse(text).or_else(|| timestamp::parse_month_first(text))?;
+        zone(r, 1)?.map_or(Some(local), |zone| written.unwrap_or(zone).to_instant(local))
     }),
     function!("_pg_parse_time"(Text), Cast("time"), |r| {
         let of_timestamp = || Some(timestamp::parse(r.text(0))?.0.rem_euclid(DAY));
-        let clock = timestamp::parse_clock(r.text(0).trim()).filter(|(_, rest)| rest.is_empty());
-        clock.map(|(time, _)| time).or_else(of_timestamp).filter(|time| *time < DAY)
+        timestamp::parse_time(r.text(0)).or_else(of_timestamp).filter(|time| *time < DAY)
     }),
     // The last argument selects the form of JSON.
     function!("_pg_print_timestamp"(Int, Text, Bool), OUT_OF_CALENDAR, |r| {
@@ -53,7 +52,7 @@ pub(super) const TABLE: &[Function] = &[
     function!("_pg_extract"(Text, Int, Text), INVALID, |r| {
         timestamp::field(r.text(0), r.int(1), rules(r, 2)?)
     }),
-    function!("_pg_date_bin"(Packed, Int, Int), INVALID, |r| {
+    function!("_pg_date_bin"(Packed, Int, Int), OUT_OF_CALENDAR, |r| {
         let stride = r.interval(0).filter(|stride| stride.months == 0 && stride.length() > 0)?;
         let (time, origin) = (in_range(r.int(1))?, in_range(r.int(2))?);
         Some(time - (time - origin).rem_euclid(stride.length()))
@@ -104,6 +103,12 @@ pub(super) const TABLE: &[Function] = &[
     }),
     function!("_pg_interval_field"(Text, Packed), INVALID, |r| r.interval(1)?.field(r.text(0))),
     function!("_pg_interval_trunc"(Text, Packed), INVALID, |r| r.interval(1)?.truncate(r.text(0))),
+    // A half is rounded away from zero.
+    function!("_pg_round_interval"(Packed, Int), OUT_OF_CALENDAR, |r| {
+        let Interval { months, days, micros } = r.interval(0)?;
+        let unit = Some(r.int(1)).filter(|unit| (1..=MINUTE).contains(unit))?;
+        Interval::new(months, days, (micros.abs() + unit / 2) / unit * unit * micros.signum())
+    }),
     function!("_pg_multiply_interval"(Packed, Float), OUT_OF_CALENDAR, |r| {
         r.interval(0)?.scale(&|field| field * r.float(1))
     }),
