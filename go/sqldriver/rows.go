@@ -83,7 +83,10 @@ func (r *rows) Columns() []string {
 func (r *rows) ColumnTypeDatabaseTypeName(index int) string {
 	name, _, _ := strings.Cut(r.columns[index].Type, "(")
 	name, _, _ = strings.Cut(name, "<")
-	return strings.ToUpper(strings.TrimSuffix(name, "[us]"))
+	if name == "pg_numeric" {
+		return "DECIMAL"
+	}
+	return strings.ToUpper(strings.TrimPrefix(strings.TrimSuffix(name, "[us]"), "pg_"))
 }
 
 // fetch replaces the batch, or returns io.EOF.

@@ -79,6 +79,46 @@ def test_a_record_may_have_what_python_writes_for_floats(db, address):
         assert rows(db, "SELECT count(id), count(tags), count(price) FROM floats") == [(3, 1, 3)]
 
 
+def test_a_declared_field_takes_what_an_assignment_takes(db, address):
+    db.execute("CREATE STREAM loose (n bigint[], x float8, ok bool, zip text, at timestamptz)")
+    zoned = "2024-03-05T11:00:00.123456+01:00[Europe/Oslo]"
+    record = {"n": [str(2**53 + 1)], "x": "-Infinity", "ok": "true", "zip": 10115, "at": zoned}
+    produce(address, "loose", record)
+    assert rows(db, "SELECT * FROM loose") == [([2**53 + 1], -math.inf, True, "10115", MOMENT)]
+
+    produce(address, "loose", {"x": "1e999"})
+    with pytest.warns(dbapi.Warning, match="a string where a float was declared"):
+        assert rows(db, "SELECT count(x) FROM loose") == [(1,)]
+
+
+def test_a_load_has_the_types_of_a_declared_table(db, tmp_path):
+    db.execute("CREATE TABLE parts (n int, version text)")
+    (tmp_path / "invalid.csv").write_text("n,version\nx1,1\n")
+    with pytest.raises(ValueError, match='column "n" is string, but int'):
+        db.load(tmp_path / "invalid.csv", "parts")
+
+    (tmp_path / "parts.csv").write_text("n,version\n1,2.50\n")
+    db.load(tmp_path / "parts.csv", "parts")
+    assert rows(db, "SELECT * FROM parts") == [(1, "2.50")]
+
+
+def test_loaded_rows_keep_their_decimals_and_bytes(db):
+    loaded = [(Decimal("12345678901234567.89"), b"\xff"), (Decimal("0.10"), None)]
+    db.load([{"price": price, "raw": raw} for price, raw in loaded], "priced")
+    assert rows(db, "SELECT price, raw FROM priced ORDER BY price DESC") == loaded
+
+
+def test_pandas_gets_long_integers_beside_nulls(db):
+    frame = db.execute("SELECT unnest(ARRAY[9007199254740993, NULL]) AS n").to_pandas()
+    assert int(frame["n"][0]) == 2**53 + 1
+
+
+def test_a_list_of_mixed_values_is_a_json_array(db):
+    mixed = [1, "a", None, {"b": 2}, [1.5, "2"]]
+    assert rows(db, "SELECT ?::jsonb", [mixed]) == [(mixed,)]
+    assert rows(db, "SELECT 2 = ANY (?), '2'::jsonb IN ?", [[1, "2"], [{}, "2"]]) == [(True, True)]
+
+
 def test_a_float_aggregate_forgets_a_deleted_row(db):
     db.execute("""
         CREATE TABLE readings (id int PRIMARY KEY, x float8);
@@ -95,6 +135,34 @@ def test_a_view_groups_equal_numerics_and_keeps_their_digits(db):
         CREATE MATERIALIZED VIEW amount_sums AS SELECT k, sum(v) AS v FROM amounts GROUP BY k;
         INSERT INTO amounts VALUES (1, 1.0, 0.10), (2, 1.00, 0.00000000000000000001)""")
     assert rows(db, "SELECT k, v FROM amount_sums") == [(1, Decimal("0.10000000000000000001"))]
+
+
+def test_a_view_groups_equal_intervals_and_json(db):
+    db.execute("""
+        CREATE TABLE waits (id int PRIMARY KEY, took interval, tag jsonb);
+        CREATE MATERIALIZED VIEW wait_counts AS SELECT took, tag, count(*) FROM waits GROUP BY 1, 2;
+        INSERT INTO waits VALUES (1, '1 day', '[1]'), (2, '24 hours', '[1.0]')""")
+    assert rows(db, "SELECT * FROM wait_counts") == [(timedelta(days=1), [1], 2)]
+
+    db.execute("DELETE FROM waits WHERE id = 1")
+    assert rows(db, "SELECT took::text, count FROM wait_counts") == [("24:00:00", 1)]
+
+
+def test_a_real_and_a_json_keep_their_types_in_records_and_views(db, address):
+    db.execute("""
+        CREATE TABLE probes (r real, j json);
+        CREATE MATERIALIZED VIEW highest AS SELECT max(r) AS r, json_agg(j) AS js FROM probes""")
+    produce(address, "probes", {"r": 16777217, "j": {"z": 1, "a": 2}})
+
+    assert rows(db, "SELECT r, js::text FROM highest") == [(16777216.0, '[{"z": 1, "a": 2}]')]
+    assert db.execute("SELECT r FROM highest").to_arrow().schema.types == [pa.float32()]
+    assert rows(db, "SELECT ?::real", [1.1]) == [(1.1,)]
+
+
+def test_a_change_that_its_query_does_not_read_is_refused(db):
+    db.execute("CREATE TABLE unread (id int PRIMARY KEY)")
+    with pytest.raises(dbapi.NotSupportedError, match="inside a query"):
+        db.execute("WITH added AS (INSERT INTO unread VALUES (1)) SELECT 1")
 
 
 def test_a_key_keeps_its_byte_order_mark(db):
@@ -118,15 +186,16 @@ def test_each_format_keeps_microseconds(db, broker, format_):
 
 def test_a_parquet_sink_has_the_declared_types(db, lake):
     db.execute("""
-        CREATE TABLE archived (n integer, at timestamptz, wall timestamp, day date);
+        CREATE TABLE archived (n integer, r real, at timestamptz, wall timestamp, day date);
         CREATE SINK archive FROM archived WITH (connection = 'lake', commit_interval = '100 ms')""")
-    row = [1, MOMENT, MOMENT.replace(tzinfo=None), MOMENT.date()]
-    db.execute("INSERT INTO archived VALUES (?, ?, ?, ?)", row)
+    row = [1, 1.5, MOMENT, MOMENT.replace(tzinfo=None), MOMENT.date()]
+    db.execute("INSERT INTO archived VALUES (?, ?, ?, ?, ?)", row)
 
     until(lambda: list(lake.glob("archived/*.parquet")))
-    table = pq.read_table(next(lake.glob("archived/*.parquet")), columns=["n", "at", "wall", "day"])
+    file = next(lake.glob("archived/*.parquet"))
+    table = pq.read_table(file, columns=["n", "r", "at", "wall", "day"])
     assert list(table.to_pylist()[0].values()) == row
-    assert table.schema.types[0] == pa.int32()
+    assert table.schema.types[:2] == [pa.int32(), pa.float32()]
 
 
 NAMES = ["aufträge", "订单", '"Order Details"', "eu_sales", "__migrations", f'"{"é" * 100}"']

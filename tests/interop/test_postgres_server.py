@@ -304,6 +304,21 @@ def test_a_topic_of_another_tool_has_its_nested_values_as_json(node, db):
     assert db.execute("SELECT who, tags, grid FROM clicks").fetchone() == tuple(event.values())
 
 
+@pytest.mark.parametrize("binary", [False, True])
+def test_rows_arrays_of_arrays_and_narrow_types_keep_their_types(db, binary):
+    query = """SELECT ROW('a b', NULL::text), ARRAY[[1, 2], [3, 4]], 1.5::real, '{"z":1}'::json"""
+    cursor = db.execute(query, binary=binary)
+
+    assert cursor.fetchall() == [(("a b", None), [[1, 2], [3, 4]], 1.5, {"z": 1})]
+    types = [column.type_display for column in cursor.description]
+    assert types == ["record", "int4[]", "float4", "json"]
+
+
+def test_the_fraction_of_a_percentile_may_be_a_parameter(db):
+    query = "SELECT percentile_cont(%s) WITHIN GROUP (ORDER BY n) FROM generate_series(1, 3) AS n"
+    assert db.execute(query, [0.25]).fetchall() == [(1.5,)]
+
+
 def test_a_transaction_only_reads(db):
     db.execute("CREATE TABLE notes (k bigint PRIMARY KEY)")
     with pytest.raises(errors.ReadOnlySqlTransaction, match="autocommit"), db.transaction():

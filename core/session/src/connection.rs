@@ -311,6 +311,13 @@ impl Connection {
         crate::change::check_load_target(self.names(), name)
     }
 
+    /// The columns of a stored table or stream. There are none for any other name.
+    #[doc(hidden)]
+    pub fn stored_columns(&self, name: &str) -> Result<Vec<(String, wellhead_sql::SqlType)>> {
+        let catalog = self.names().cluster_catalog_of(Some([name.to_owned()].into()))?;
+        Ok(catalog.columns(name).unwrap_or_default())
+    }
+
     /// Runs an INSERT, UPDATE or DELETE for each set of values. The rows of INSERT ... VALUES
     /// travel together, unless DO UPDATE has parameters.
     pub fn execute_many(

@@ -2,6 +2,7 @@
 
 use crate::Connection;
 use crate::information_schema::declared_columns;
+use sqlparser::ast::Expr;
 use wellhead_base::Result;
 use wellhead_sql::syntax::{Action, Change, NewRows, Parsed, Query, Statement};
 use wellhead_sql::typing::postgres::Target;
@@ -53,6 +54,15 @@ impl Connection {
     pub(crate) fn adapted_change(&self, change: &Change) -> Result<Option<Box<Change>>> {
         let values = &change.text.parameters;
         let Some(describer) = Describer::adapting(values) else { return Ok(None) };
+        // Describing a change costs about as much as running it.
+        if describer.adapts_only_floats()
+            && let Action::Insert { rows: NewRows::Values(rows), on_conflict: None, .. } =
+                &*change.action
+            && rows.iter().flatten().flatten().all(|value| matches!(value, Expr::Value(_)))
+        {
+            return Ok(None);
+        }
+
         let parameters = with_large_stack(move || {
             self.describe_change(&describer, change)?;
             describer.into_adapted(values)

@@ -55,7 +55,7 @@ impl Namespace {
         Ok(self.cluster_catalog_of(Some([name.to_owned()].into()))?.name_of(name).is_some())
     }
 
-    fn cluster_catalog_of(&self, names: Option<BTreeSet<String>>) -> Result<Catalog> {
+    pub(crate) fn cluster_catalog_of(&self, names: Option<BTreeSet<String>>) -> Result<Catalog> {
         let own = self.declared.registry.as_deref();
         let registry = own.or((!self.uses_cluster_registry).then_some(""));
         let mut catalog = match self.client.catalog_of(names, registry, self.topics.timeout) {

@@ -15,6 +15,7 @@ from typing import IO, Any, Callable, Dict, Iterable, List, Mapping, NamedTuple,
 from ._broker import Bootstrap, borrow, give_back, nearest_cluster
 from ._callbacks import synchronous
 from ._conf import _text
+from ._exact_types import HeldRows, exact_types
 from ._frames import with_index_columns
 from ._progress import Counter, running
 from ._record_classes import is_record_class, to_builtin
@@ -193,6 +194,9 @@ def load(
     pairs = [(str(k), _text(v)) for k, v in given.items() if v is not None]
 
     sources = _sources(source)
+    if len(sources) == 1 and isinstance(sources[0][1], _Rows):
+        exact = exact_types(sources[0][1].held_rows).items()
+        options += [("type", f"{name}={type_}") for name, type_ in exact if name not in (types or {})]
     if topic is None and not dry_run:
         topic = _topic(sources[0][0]) if sources else None
         if topic is None:
@@ -279,7 +283,8 @@ def _sources(source: Any) -> List[Tuple[str, Any]]:
         first = next(rows, None)
         if isinstance(first, (str, os.PathLike)):
             return [one for path in [first, *rows] for one in _sources(path)]
-        return [("rows.jsonl", _Rows([] if first is None else [_row(first)], rows))]
+        held_rows = (lambda: map(_row, source)) if type(source) in (list, tuple) else tuple
+        return [("rows.jsonl", _Rows([] if first is None else [_row(first)], rows, held_rows))]
     raise TypeError(f"load() takes a path, a file, a table or rows as dicts, not {type(source).__name__}")
 
 
@@ -291,8 +296,11 @@ def _of_pandas(frame: Any) -> Any:
         return _periods_as_text(pyarrow.Table.from_pandas(with_index_columns(frame)))
     except (pyarrow.ArrowInvalid, pyarrow.ArrowTypeError):
         named = _index_as_columns(frame)
-        rows = named.itertuples(index=False, name=None)
-        return _Rows([], (dict(zip(named.columns, row)) for row in rows))
+
+        def rows() -> Iterable[Dict[str, Any]]:
+            return (dict(zip(named.columns, row)) for row in named.itertuples(index=False, name=None))
+
+        return _Rows([], rows(), rows)
 
 
 def _index_as_columns(frame: Any) -> Any:
@@ -343,8 +351,10 @@ def _row(row: Any) -> Dict[str, Any]:
 class _Rows(io.RawIOBase):
     """Rows as lines of JSON, a few at a time."""
 
-    def __init__(self, first: List[Dict[str, Any]], rows: Iterable[Any]) -> None:
+    def __init__(self, first: List[Dict[str, Any]], rows: Iterable[Any], held_rows: HeldRows) -> None:
         self._rows = (first, rows)
+        #: Iterates over the same rows again. There are none if they can be read only once.
+        self.held_rows = held_rows
 
     def read(self, size: int = -1) -> bytes:
         first, rows = self._rows

@@ -1,9 +1,11 @@
 //! Compares the schema of a load with its topic's, and stores it.
 
 use super::settings::Job;
+use wellhead::streams::Format;
 use wellhead::streams::topic_schema::{self, Column, SqlType, TopicSchema, Types, common_type};
 use wellhead::{Admin, Code, Error, Result};
 use wellhead_files::Reader;
+use wellhead_session::Connection;
 
 /// The schema of a file's records. The reader must still have all its columns.
 pub fn of_file(reader: &Reader, job: &Job) -> TopicSchema {
@@ -24,6 +26,16 @@ pub fn stored(admin: &Admin, job: &Job) -> Result<Option<TopicSchema>> {
         Err(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED => Ok(None),
         fetched => fetched,
     }
+}
+
+/// The columns that SQL has declared under the topic's name. A user who may only write to the topic
+/// cannot see them, and neither can anyone while SQL is paused.
+pub fn declared(job: &Job) -> Option<TopicSchema> {
+    let connection = Connection::new(&job.properties, job.timeout).ok()?;
+    let columns = connection.stored_columns(&job.topic).ok()?;
+    let columns: Vec<_> =
+        columns.iter().map(|(name, ty)| Column::new(name, ty.widened())).collect();
+    (!columns.is_empty()).then(|| TopicSchema::new(Format::Json, columns))
 }
 
 /// Fails if a file's column would turn the known values into text or JSON, so that equal values

@@ -19,6 +19,8 @@ pub struct Column {
     data: ColumnData,
     valid: Vec<bool>,
     nulls: usize,
+    /// See [`Column::convert_scalars`].
+    pub(super) converts: bool,
 }
 
 enum ColumnData {
@@ -66,7 +68,17 @@ impl Column {
                 ColumnData::Struct(members.iter().map(|m| Column::new(&m.ty, rows)).collect())
             }
         };
-        Column { ty: ty.clone(), data, valid: Vec::with_capacity(rows), nulls: 0 }
+        Column { ty: ty.clone(), data, valid: Vec::with_capacity(rows), nulls: 0, converts: false }
+    }
+    /// Also takes JSON's numbers and booleans in quotes, and as text, at any depth. That suits a
+    /// declared type, whereas such a value disproves an inferred one.
+    pub fn convert_scalars(&mut self) {
+        self.converts = true;
+        match &mut self.data {
+            ColumnData::List(_, elements) => elements.convert_scalars(),
+            ColumnData::Struct(members) => members.iter_mut().for_each(Column::convert_scalars),
+            _ => {}
+        }
     }
     #[inline]
     pub fn ty(&self) -> &Type {

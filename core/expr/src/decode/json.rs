@@ -73,9 +73,42 @@ pub fn value(text: &[u8], escaped: bool, column: &mut Column) -> Result<(), Stri
         Type::List(_) if first == b'[' => list(text, column)?,
         Type::Struct(_) if first == b'{' => structure(text, column)?,
         Type::Map(..) if first == b'{' => map(text, column)?,
-        ty => return Err(format!("{} where {} was declared", kind(first), with_article(ty))),
+        _ => return misfit(text, column),
     }
     Ok(())
+}
+
+/// Appends a value of another kind than its column, if an assignment would take it.
+#[cold]
+fn misfit(text: &[u8], column: &mut Column) -> Result<(), String> {
+    let converts = column.converts;
+    match (column.ty(), text) {
+        (Type::String, [b'-' | b'0'..=b'9' | b't' | b'f', ..]) if converts => column.bytes(text)?,
+        (Type::Int, [b'"', content @ .., b'"'])
+            if converts
+                && let Some(n) = str::from_utf8(content).ok().and_then(|n| n.parse().ok()) =>
+        {
+            column.int(n);
+        }
+        (Type::Float, [b'"', content @ .., b'"'])
+            if converts && let Some(x) = quoted_float(content) =>
+        {
+            column.float(x);
+        }
+        (Type::Bool, b"\"true\"" | b"\"false\"") if converts => column.bool(text[1] == b't'),
+        (ty, _) => {
+            return Err(format!("{} where {} was declared", kind(text[0]), with_article(ty)));
+        }
+    }
+    Ok(())
+}
+
+/// Protobuf's JSON and Jackson also put `NaN` and `Infinity` in quotes.
+fn quoted_float(content: &[u8]) -> Option<f64> {
+    match content {
+        b"NaN" | b"Infinity" | b"-Infinity" => non_finite(content).map(|(_, x)| x),
+        _ => slow_float(content),
+    }
 }
 
 /// Appends a value to a column of any type.

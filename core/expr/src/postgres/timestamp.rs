@@ -158,6 +158,13 @@ pub fn parse_stored(text: &str) -> Option<i64> {
     calendar::parse_micros(text)
         .or_else(|| parse_instant(text, Zone::UTC))
         .or_else(|| of_millis(text.as_bytes()))
+        .or_else(|| of_zoned(text))
+}
+
+/// Java's `ZonedDateTime` has the name of its zone in brackets, after the offset.
+fn of_zoned(text: &str) -> Option<i64> {
+    let (time, _) = text.strip_suffix(']')?.split_once('[')?;
+    parse(time)?.1.and_then(|_| parse_instant(time, Zone::UTC))
 }
 
 /// The time of a number of milliseconds, which may have a fraction.

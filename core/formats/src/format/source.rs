@@ -171,8 +171,8 @@ fn value_decoder(
         }
         _ if !is_stream && names_envelope(source, format) => (format, Mode::Envelope),
         Format::Json => {
-            let decoder = JsonDecoder::new(fields).with_members(members);
-            return Ok(Box::new(decoder.allowing_non_finite()));
+            let decoder = JsonDecoder::new(fields).with_members(members).allowing_non_finite();
+            return Ok(Box::new(decoder.converting_scalars(!source.format.is_inferred())));
         }
         _ => return format.decoder_with(fields, members),
     };

@@ -23,8 +23,8 @@ use wellhead_expr::expr::Scalar;
 use wellhead_expr::{Field, Type};
 use wellhead_formats::format::Format;
 use wellhead_sql::SqlType;
-use wellhead_sql::parse::is_same_definition;
-use wellhead_sql::parse::{with_doubles, with_fixed_scale, with_millis};
+use wellhead_sql::parse::{is_same_definition, parse_stored};
+use wellhead_sql::parse::{with_earlier_scalars, with_fixed_scale, with_millis};
 use wellhead_sql::syntax::{CreateSink, Parsed, Statement};
 use wellhead_sql::typing::SUM_TYPE;
 use wellhead_streams_engine::evolve::table_columns::{
@@ -157,18 +157,28 @@ impl Compiler<'_> {
         })
     }
 
-    /// Release 0.5.0 gave a `numeric` one scale, a `real` all digits of a float, and milliseconds
-    /// to the times of all formats but JSON. Such a column keeps its type, and with it the bytes
-    /// of its keys and its readers' state.
+    /// Release 0.5.0 gave a `numeric` one scale, a `real` all digits of a float, a `json` the
+    /// meaning of `jsonb`, and milliseconds to the times of all formats but JSON. Such a column
+    /// keeps its type, and with it the bytes of its keys and its readers' state.
     fn keep_earlier_types(&self, name: &str, statement: &mut Statement) {
         let (Some(old), Statement::Create { columns, .. }) = (self.source_of(name), statement)
         else {
             return;
         };
         let old_columns = self.session.sql_catalog(name).columns(name).unwrap_or_default();
+        let stored = self.session.catalog.named(name).map(|old| parse_stored(&old.statement));
+        let stored = stored.and_then(Result::ok);
+        let declared = match stored.as_ref().map(|parsed| parsed.statement.body()) {
+            Some(Statement::Create { columns, .. }) => &columns[..],
+            _ => &[],
+        };
+
         for column in columns {
-            if old_columns.contains(&(column.name.clone(), with_doubles(&column.ty))) {
-                column.ty = with_doubles(&column.ty);
+            let is_repeated = declared.iter().any(|c| c.name == column.name && c.ty == column.ty);
+            if is_repeated
+                && old_columns.contains(&(column.name.clone(), with_earlier_scalars(&column.ty)))
+            {
+                column.ty = with_earlier_scalars(&column.ty);
             }
 
             let mut ty = with_fixed_scale(&column.ty);

@@ -157,6 +157,30 @@ fn a_dormant_query_wakes_for_records_and_for_a_deleted_source() {
 }
 
 #[test]
+fn a_stored_real_with_all_digits_of_a_float_keeps_them() {
+    let directory = tempfile::tempdir().unwrap();
+    let (broker, user) = open(directory.path(), &[]);
+    user.run("CREATE TABLE probes (x float8 PRIMARY KEY)");
+    user.run("INSERT INTO probes VALUES (16777217)");
+    drop((user, broker));
+
+    // Release 0.5.0 stored this for a `real`.
+    edit_catalog(directory.path(), |catalog| {
+        let probes = catalog.named("probes").unwrap();
+        let text = to_json(&**probes);
+        assert!(text.contains("x float8"));
+        vec![(object_record(probes.id, None).0, Some(text.replace("x float8", "x real")))]
+    });
+
+    let (_broker, user) = open(directory.path(), &[]);
+    user.run("CREATE OR REPLACE TABLE probes (x real PRIMARY KEY, added real)");
+    user.run("INSERT INTO probes VALUES (16777219, 16777217)");
+    let column = |name| user.column("SELECT x::int, added::int FROM probes ORDER BY x", name);
+    assert_eq!(column("x"), [16777217, 16777219]);
+    assert_eq!(column("added")[1], 16777216);
+}
+
+#[test]
 fn a_query_keeps_its_optimizer_version_and_a_new_one_gets_the_newest() {
     let create = |name: &str, more: &str| {
         format!(

@@ -310,7 +310,9 @@ impl<'a> Evaluator<'a> {
                 match item {
                     SelectItem::UnnamedExpr(e) => (column_name(e), e),
                     SelectItem::ExprWithAlias { expr, alias } => (alias.value.clone(), expr),
-                    SelectItem::Wildcard(_) if item.to_string() == "*" => {
+                    SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..)
+                        if is_whole_row(&item.to_string(), &self.change.alias) =>
+                    {
                         values.extend(rows.names.iter().zip(0..).map(|((name, _), at)| {
                             (name.clone(), typing::scanned(rows.column(at)))
                         }));
@@ -365,4 +367,10 @@ fn is_shallow(e: &ast::Expr, depth: usize) -> bool {
         E::BinaryOp { left, right, .. } => part(left) && part(right),
         _ => false,
     }
+}
+
+/// Whether an item of RETURNING is `*` or `alias.*`.
+fn is_whole_row(item: &str, alias: &str) -> bool {
+    let table = item.strip_suffix(".*").map(|table| table.trim_matches('"'));
+    item == "*" || table.is_some_and(|table| table.eq_ignore_ascii_case(alias))
 }

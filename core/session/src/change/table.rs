@@ -14,7 +14,7 @@ use wellhead_client::admin::OffsetSpec;
 use wellhead_client::event_store::StoreOptions;
 use wellhead_expr::expr::Expr;
 use wellhead_expr::logical::SqlType;
-use wellhead_sql::parse::{parse_constraints, with_doubles};
+use wellhead_sql::parse::{parse_constraints, with_earlier_scalars};
 use wellhead_sql::syntax::{ColumnRules, Constraints, OnConflict, Value};
 use wellhead_sql::typing::{self, Typed};
 use wellhead_sql::{RowScope, with_large_stack};
@@ -98,10 +98,12 @@ impl Table {
     }
 
     fn with_bound_rules(mut self) -> Result<Table> {
-        // In a table of release 0.5.0, a `real` is a `double precision`.
+        // A table of release 0.5.0 has neither `real` nor `json`.
         for rules in self.constraints.iter_mut().flat_map(|declared| &mut declared.columns) {
             let stored = self.columns.iter().find(|(name, _)| *name == rules.name);
-            if let Some((_, ty)) = stored.filter(|(_, ty)| *ty == with_doubles(&rules.target.ty)) {
+            if let Some((_, ty)) =
+                stored.filter(|(_, ty)| *ty == with_earlier_scalars(&rules.target.ty))
+            {
                 rules.target.ty = ty.clone();
             }
         }

@@ -2,6 +2,7 @@
 
 use super::expression::size;
 use super::naming::function_name;
+use super::order_by::constant_float;
 use super::postgres_calls::statistic;
 use super::scope::{Binding, Clause};
 use super::zones::returns_instant;
@@ -243,9 +244,13 @@ impl Binder<'_> {
             };
             let mut operand = self.with_parameters(parameters, e)?;
             let is_fraction = aggregate::resolve_name(name).is_some_and(aggregate::is_percentile)
-                && matches!(operand.expr, Expr::Lit(Scalar::Decimal(_)));
-            if let Some(pg) = self.postgres().filter(|_| is_fraction) {
-                operand = pg.convert(operand, &SqlType::Float)?;
+                && operand.ty.is_numeric()
+                && !operand.ty.is_integer();
+            if let Some(pg) = self.postgres().filter(|_| is_fraction)
+                && let Some(fraction) =
+                    constant_float(&pg.convert(operand.clone(), &SqlType::Float)?)
+            {
+                operand = Typed::new(Expr::Lit(Scalar::Float(fraction)), SqlType::Float);
             }
             operands.push(operand);
             Ok(operands[operands.len() - 1].expr.clone())

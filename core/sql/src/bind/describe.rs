@@ -42,6 +42,11 @@ impl Describer {
             .then(|| Describer(ParameterTypes { known, preferred, ..Default::default() }))
     }
 
+    /// Whether all those values are floats, which an assignment converts in the same way.
+    pub fn adapts_only_floats(&self) -> bool {
+        self.0.preferred.values().all(|ty| *ty == SqlType::Float)
+    }
+
     /// The values with the types of the places that were found.
     pub fn into_adapted(self, values: &Parameters) -> Result<Parameters> {
         let mut adapted = values.clone();

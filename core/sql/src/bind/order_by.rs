@@ -7,7 +7,7 @@ use crate::plan::{ColumnId, Distinct, Item, Naming, Query, SortKey, rewrite};
 use crate::syntax::{error, integer, sort_key};
 use crate::typing::{self, Typed};
 use arrow_array::cast::AsArray;
-use arrow_array::types::Int64Type;
+use arrow_array::types::{Float64Type, Int64Type};
 use sqlparser::ast::{self, LimitClause, OrderByKind};
 use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Schema;
@@ -165,6 +165,10 @@ impl Binder<'_> {
 /// The value of a constant integer, or the milliseconds of a constant duration.
 pub(super) fn constant_int(value: &Typed) -> Option<i64> {
     without_columns(value)?.constant()?.as_primitive_opt::<Int64Type>()?.iter().next()?
+}
+
+pub(super) fn constant_float(value: &Typed) -> Option<f64> {
+    without_columns(value)?.constant()?.as_primitive_opt::<Float64Type>()?.iter().next()?
 }
 
 fn is_constant_null(value: &Typed) -> bool {

@@ -12,6 +12,7 @@ use crate::Parameter;
 use crate::SqlType::{self, Bool, Date, Float, Int, Json, List, PgInterval, PgTimestampTz, Time};
 use crate::syntax::unnested;
 use crate::typing::postgres::Target;
+use crate::typing::postgres::arrays::SHORT_LIST_MAX;
 use crate::typing::{self, Typed};
 use sqlparser::ast::{self, BinaryOperator as B, Expr as E};
 use std::cell::RefCell;
@@ -31,6 +32,7 @@ fn constant_argument(function: &str) -> Option<(usize, Scalar)> {
         "date_trunc" => (0, Scalar::String("day".into())),
         "date_part" => (0, Scalar::String("epoch".into())),
         "string_agg" => (1, Scalar::String(",".into())),
+        "percentile_cont" | "percentile_disc" => (0, Scalar::Float(0.5)),
         "ntile" => (0, Scalar::Int(1)),
         "lag" | "lead" | "nth_value" => (1, Scalar::Int(1)),
         _ => return None,
@@ -64,7 +66,11 @@ impl ParameterTypes {
         let operand = match unnested(e) {
             E::Cast { expr, .. } => expr,
             bare => {
-                let ty = if matches!(sample, Scalar::Int(_)) { Int } else { TEXT };
+                let ty = match sample {
+                    Scalar::Int(_) => Int,
+                    Scalar::Float(_) => Float,
+                    _ => TEXT,
+                };
                 self.expect(bare, &ty.into());
                 bare
             }
@@ -166,17 +172,37 @@ impl Binder<'_> {
 
     /// `operand IN list`, if `list` is a placeholder whose value is one.
     pub fn in_parameter(&mut self, operand: &E, list: &E) -> Result<Option<Typed>> {
+        self.expect_list(list);
         let (Some(pg), Some(value)) = (self.postgres(), self.parameter_value(list)?) else {
             return Ok(None);
         };
         let Some(elements) = value.elements() else { return Ok(None) };
         self.count_nodes(elements.len())?;
 
-        let mut values = vec![self.expr(operand)?];
+        let operand = self.expr(operand)?;
+        if elements.len() > SHORT_LIST_MAX
+            && let Some(texts) = Parameter::texts(elements, &operand.ty)
+            && let Some(found) = pg.is_in_long_list(&operand, &texts)?
+        {
+            return Ok(Some(found));
+        }
+
+        let mut values = vec![operand];
         for element in elements {
             values.push(element.expression(pg)?);
         }
         self.call("in", values).map(Some)
+    }
+
+    /// The list after IN has the place of one element, in which it would become one JSON array.
+    fn expect_list(&self, list: &E) {
+        let (Some(types), Some(name)) = (self.parameters, placeholder(list)) else { return };
+        if self.text.parameters.get(name).is_some_and(|value| value.elements().is_some())
+            && let Some(Some(place)) = types.known.borrow_mut().get_mut(name)
+            && place.ty.is_json()
+        {
+            *place = List(Box::new(place.ty.clone())).into();
+        }
     }
 
     fn infer_operands(&mut self, types: &ParameterTypes, e: &E) -> Result<()> {

@@ -10,7 +10,8 @@ use crate::SqlType;
 use crate::plan::{Query, Subquery, SubqueryKind};
 use crate::syntax::{query_position, unnested};
 use crate::typing::Typed;
-use sqlparser::ast::{self, Expr as E};
+use crate::typing::postgres::arrays::SHORT_LIST_MAX;
+use sqlparser::ast::{self, BinaryOperator as B, Expr as E};
 use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::{Scalar, lit};
 
@@ -34,6 +35,13 @@ impl Binder<'_> {
             }
             E::InSubquery { expr, subquery, negated } => {
                 (self.any_row(e, expr, "=", subquery)?, *negated)
+            }
+            E::AnyOp { left, compare_op, right, .. } | E::AllOp { left, compare_op, right }
+                if let Some((operator, is_negated)) = pattern_operator(compare_op)
+                    && !matches!(unnested(right), E::Subquery(_)) =>
+            {
+                let is_all = matches!(e, E::AllOp { .. });
+                (self.any_element(left, (operator, is_negated != is_all), right)?, is_all)
             }
             E::AnyOp { left, compare_op, right, .. } | E::AllOp { left, compare_op, right } => {
                 let is_all = matches!(e, E::AllOp { .. });
@@ -108,16 +116,15 @@ impl Binder<'_> {
         // IN searches a hash set. A short list keeps the plan that stored queries have.
         if operator == "="
             && let Some(pg) = self.postgres()
-            && let Some(mut values) = pg.elements(&list)?
-            && values.len() > self.limit(256, 16)
         {
-            // One conversion of the whole list is faster than one of each element.
-            if operand.ty == SqlType::PgUuid && values[0].ty == SqlType::String {
-                let uuids = pg.convert(list, &SqlType::List(Box::new(SqlType::PgUuid)))?;
-                values = pg.elements(&uuids)?.unwrap_or(values);
+            if let Some(found) = pg.is_in_long_list(&operand, &list)? {
+                return Ok(found);
             }
-            values.insert(0, operand);
-            return self.call("in", values);
+            let is_long = |values: &Vec<Typed>| values.len() > self.limit(SHORT_LIST_MAX, 16);
+            if let Some(mut values) = pg.elements(&list)?.filter(is_long) {
+                values.insert(0, operand);
+                return self.call("in", values);
+            }
         }
 
         let (list, ty) = list_of(list)
@@ -133,6 +140,17 @@ impl Binder<'_> {
         self.block().select.subqueries.push(Subquery { id, kind, query, position });
         self.typed(id)
     }
+}
+
+/// The function that matches a regular expression, and whether the operator negates it.
+fn pattern_operator(operator: &B) -> Option<(&'static str, bool)> {
+    Some(match operator {
+        B::PGRegexMatch => ("~", false),
+        B::PGRegexNotMatch => ("~", true),
+        B::PGRegexIMatch => ("~*", false),
+        B::PGRegexNotIMatch => ("~*", true),
+        _ => return None,
+    })
 }
 
 fn opposite(operator: &str) -> &'static str {

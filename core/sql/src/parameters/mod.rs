@@ -65,8 +65,8 @@ impl Parameters {
         Ok(Parameters { values: values?.into(), positional, adapts: false })
     }
 
-    /// Lets bytes and times take the type of their place, for a language that has one type for
-    /// several of SQL's.
+    /// Lets bytes, floats and times take the type of their place, for a language that has one type
+    /// for several of SQL's.
     #[doc(hidden)]
     #[must_use]
     pub fn adapting(self) -> Parameters {
@@ -97,7 +97,7 @@ impl Parameters {
 
     /// The name and own type of each value that is to take the type of its place.
     pub(crate) fn adaptable(&self) -> impl Iterator<Item = (&String, crate::SqlType)> {
-        let values = self.values.iter().filter(|_| self.adapts);
+        let values = self.values.iter().filter(|(_, value)| self.adapts || value.is_mixed());
         values.filter_map(|(name, value)| Some((name, value.adaptable_type()?)))
     }
 

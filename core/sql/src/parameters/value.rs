@@ -8,7 +8,8 @@ use serde_json::Value;
 use std::sync::Arc;
 use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Decimal;
-use wellhead_expr::expr::{Expr, Scalar, format_millis};
+use wellhead_expr::decode::json;
+use wellhead_expr::expr::{Expr, Scalar, call, format_millis, lit};
 
 /// The value of a placeholder. It converts from what [`Scalar`] converts from.
 #[derive(Clone, Debug, PartialEq)]
@@ -177,10 +178,56 @@ impl Parameter {
         if let Kind::List(elements) = &self.0 { Some(elements) } else { None }
     }
 
-    /// The type of bytes, of a time with a zone, or of a list of either. Any other value means the
-    /// same in every place.
+    /// The elements as an array of texts. None unless their cast to `ty` gives the same values.
+    pub(crate) fn texts(elements: &[Parameter], ty: &SqlType) -> Option<Typed> {
+        let text = |element: &Parameter| match &element.0 {
+            Kind::Scalar(text @ (Scalar::String(_) | Scalar::Null)) => Some(lit(text.clone())),
+            Kind::Scalar(Scalar::Decimal(n)) if *ty == SqlType::Numeric => Some(lit(n.to_string())),
+            Kind::Typed(text @ Scalar::String(_), own) if own == ty => Some(lit(text.clone())),
+            _ => None,
+        };
+        let texts = elements.iter().map(text).collect::<Option<Vec<_>>>()?;
+        Some(Typed::new(call("make_array", texts), SqlType::List(SqlType::String.into())))
+    }
+
+    /// Whether it is a list that has both texts and other values of JSON, which no array can hold.
+    pub(super) fn is_mixed(&self) -> bool {
+        let Kind::List(all) = &self.0 else { return false };
+        let is_text = |one: &Parameter| matches!(one.0, Kind::Scalar(Scalar::String(_)));
+        let is_other = |one: &Parameter| match &one.0 {
+            Kind::Scalar(value) => !matches!(value, Scalar::String(_) | Scalar::Null),
+            Kind::Typed(_, ty) => ty.is_json(),
+            Kind::List(_) => true,
+        };
+        all.iter().any(is_text) && all.iter().any(is_other) || all.iter().any(Parameter::is_mixed)
+    }
+
+    /// None for bytes, and for a float that is not finite.
+    fn to_json(&self) -> Option<String> {
+        Some(match &self.0 {
+            Kind::Typed(Scalar::String(json), ty) if ty.is_json() => json.clone(),
+            Kind::Scalar(value) | Kind::Typed(value, _) => match value {
+                Scalar::Null => "null".to_owned(),
+                Scalar::Bool(value) => value.to_string(),
+                Scalar::Int(n) => n.to_string(),
+                Scalar::Float(x) => serde_json::Number::from_f64(*x)?.to_string(),
+                Scalar::Decimal(n) => n.to_string(),
+                Scalar::String(text) => Value::from(text.as_str()).to_string(),
+                _ => return None,
+            },
+            Kind::List(all) => {
+                let elements = all.iter().map(Parameter::to_json).collect::<Option<Vec<_>>>()?;
+                format!("[{}]", elements.join(", "))
+            }
+        })
+    }
+
+    /// The type of bytes, a float, a time with a zone, or a list of those or of mixed values. Any
+    /// other value means the same in every place.
     pub(super) fn adaptable_type(&self) -> Option<SqlType> {
         match &self.0 {
+            _ if self.is_mixed() => Some(SqlType::PgJson),
+            Kind::Scalar(Scalar::Float(_)) => Some(SqlType::Float),
             Kind::Scalar(Scalar::Bytes(_)) => Some(SqlType::Bytes),
             Kind::Typed(_, SqlType::PgTimestampTz) => Some(SqlType::PgTimestampTz),
             Kind::List(all) => {
@@ -191,10 +238,22 @@ impl Parameter {
     }
 
     /// Bytes are the text that they spell in a place of any other type. A time gives its own day
-    /// and clock to a place without a zone.
+    /// and clock to a place without a zone, and a float its digits to a `real` or a `numeric`.
     pub(crate) fn adapted(&self, place: &SqlType) -> Result<Parameter> {
         use SqlType::{Date, PgTimestamp, PgTimestampTz, Time};
         Ok(match (&self.0, place) {
+            (Kind::List(_), SqlType::Json | SqlType::PgJson)
+                if self.is_mixed()
+                    && let Some(json) = self.to_json() =>
+            {
+                Parameter::typed(json, SqlType::PgJson)
+            }
+            (Kind::Scalar(Scalar::Float(x)), SqlType::Real) => Parameter::typed(*x, SqlType::Real),
+            (Kind::Scalar(Scalar::Float(x)), SqlType::Decimal { .. } | SqlType::Numeric)
+                if let Some(exact) = Decimal::parse(&x.to_string()) =>
+            {
+                Scalar::Decimal(exact).into()
+            }
             (Kind::List(all), _) => {
                 // The list that follows IN has the place of one element.
                 let of = if let SqlType::List(of) = place { of } else { place };
@@ -207,6 +266,9 @@ impl Parameter {
                 })?;
                 match place {
                     SqlType::Json | SqlType::PgJson => Parameter::parse("json", text)?,
+                    SqlType::List(of) if !of.physical().is_nested() && !of.is_json() => {
+                        Parameter::of_json_array(text).unwrap_or_else(|| text.into())
+                    }
                     _ => text.into(),
                 }
             }
@@ -215,6 +277,21 @@ impl Parameter {
             }
             _ => self.clone(),
         })
+    }
+
+    /// The texts of the elements of a JSON array, which is how Go's driver returns an array.
+    fn of_json_array(text: &str) -> Option<Parameter> {
+        if !text.starts_with('[') || json::check(text.as_bytes()).is_err() {
+            return None;
+        }
+        let mut elements = Vec::new();
+        let visited = json::children(text.as_bytes(), |_, element| {
+            let text = serde_json::from_slice::<Option<String>>(element)
+                .unwrap_or_else(|_| Some(String::from_utf8_lossy(element).into_owned()));
+            elements.push(text.map_or(Scalar::Null, Scalar::String).into());
+            Ok(())
+        });
+        visited.is_ok().then(|| Parameter::list(elements))
     }
 }
 

@@ -150,9 +150,9 @@ pub fn with_fixed_scale(ty: &SqlType) -> SqlType {
     }
 }
 
-/// The type with `double precision` for each `real`.
-pub fn with_doubles(ty: &SqlType) -> SqlType {
-    ty.map_scalars(&|ty| if ty.is_float() { SqlType::Float } else { ty.clone() })
+/// The type with `double precision` for `real` and `jsonb` for `json`, as release 0.5.0 stored it.
+pub fn with_earlier_scalars(ty: &SqlType) -> SqlType {
+    ty.map_scalars(&|ty| if ty.is_integer() { ty.clone() } else { ty.widened() })
 }
 
 /// The type with milliseconds in its timestamps.

@@ -17,7 +17,7 @@ mod streaming;
 pub(crate) mod window_table;
 
 pub use constraints::{
-    parse_constraints, with_column, with_doubles, with_fixed_scale, with_millis,
+    parse_constraints, with_column, with_earlier_scalars, with_fixed_scale, with_millis,
 };
 pub(crate) use cursor::{is_any, is_word};
 pub use cursor::{is_clause_keyword, name, offset, quoted};

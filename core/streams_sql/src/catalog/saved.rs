@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use wellhead_base::{Error, Result};
 use wellhead_sql::SqlType;
-use wellhead_sql::parse::parse_stored;
+use wellhead_sql::parse::{parse_stored, with_earlier_scalars};
 use wellhead_sql::syntax::Statement;
 
 /// The stored fields of an object beside its [`Entry`].
@@ -75,7 +75,11 @@ impl Catalog {
         let mut saved: SavedObject = serde_json::from_value(exported.parse().ok()?).ok()?;
         let earlier = saved.details.clone();
         for (name, ty) in logical_types::of_columns(columns) {
-            saved.details.types.entry(name).or_insert(ty);
+            // Rounding a stored `real` would change its values.
+            let ty = with_earlier_scalars(&ty);
+            if !ty.is_physical() {
+                saved.details.types.entry(name).or_insert(ty);
+            }
         }
         if !wellhead_sql::is_postgres(statement) {
             saved.details.instants = logical_types::instants(columns);

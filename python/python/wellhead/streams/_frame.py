@@ -155,7 +155,9 @@ class Frame:
     def to_pandas(self) -> Any:
         """A `pandas.DataFrame`. ImportError without pandas and pyarrow."""
         _large.pandas  # noqa: B018 - whoever lacks it is told its name and not pyarrow's
-        return self.to_arrow().to_pandas()
+        from .._pandas import to_pandas
+
+        return to_pandas(self.to_arrow())
 
     def __arrow_c_stream__(self, requested_schema: Optional[object] = None) -> object:
         return self._native.__arrow_c_stream__(requested_schema)

@@ -33,6 +33,8 @@ mod urls;
 use super::typed::{Args, BoundCall};
 use super::{Expr, Scalar};
 use crate::types::nearest;
+use std::collections::HashMap;
+use std::sync::LazyLock;
 use wellhead_base::{Error, Result, SqlState};
 
 /// A scalar function or operator.
@@ -107,9 +109,16 @@ pub fn all() -> impl Iterator<Item = &'static Function> {
 }
 /// Finds a function by name or alias, ignoring case.
 pub fn lookup(name: &str) -> Option<&'static Function> {
-    all().chain(internal()).find(|f| {
-        f.name.eq_ignore_ascii_case(name) || f.aliases.iter().any(|a| a.eq_ignore_ascii_case(name))
-    })
+    static BY_NAME: LazyLock<HashMap<String, &'static Function>> = LazyLock::new(|| {
+        let mut by_name = HashMap::new();
+        for function in all().chain(internal()) {
+            for name in function.aliases.iter().chain([&function.name]) {
+                by_name.entry(name.to_ascii_lowercase()).or_insert(function);
+            }
+        }
+        by_name
+    });
+    BY_NAME.get(name).or_else(|| BY_NAME.get(&name.to_ascii_lowercase())).copied()
 }
 /// The functions that only SQL's typing and the builders' strings generate.
 pub(super) fn internal() -> impl Iterator<Item = &'static Function> {

@@ -109,6 +109,7 @@ pub(crate) struct JsonDecoder {
     work: ScanState,
     on_new_shape: Option<ShapeObserver>,
     outliers: Option<OutlierFilter>,
+    converts_scalars: bool,
 }
 
 /// Scratch state for scanning a record, reused between records.
@@ -142,6 +143,7 @@ impl JsonDecoder {
             work,
             on_new_shape: None,
             outliers: None,
+            converts_scalars: false,
         }
     }
     pub fn with_members(mut self, members: &Arc<Members>) -> JsonDecoder {
@@ -152,6 +154,10 @@ impl JsonDecoder {
     pub fn allowing_non_finite(mut self) -> JsonDecoder {
         self.work.allows_non_finite = true;
         self
+    }
+    /// See [`Column::convert_scalars`].
+    pub fn converting_scalars(self, converts_scalars: bool) -> JsonDecoder {
+        JsonDecoder { converts_scalars, ..self }
     }
     /// Passes each well-formed record that matches no cached shape to `observer`.
     pub fn on_new_shape(self, observer: ShapeObserver) -> JsonDecoder {
@@ -221,6 +227,9 @@ impl Decoder for JsonDecoder {
     fn decode(&mut self, payloads: &[Option<&[u8]>]) -> Decoded {
         let mut columns: Vec<Column> =
             self.fields.iter().map(|f| Column::new(&f.ty, payloads.len())).collect();
+        if self.converts_scalars {
+            columns.iter_mut().for_each(Column::convert_scalars);
+        }
         let mut spans = vec![[Span::NONE; BLOCK_ROWS]; columns.len()];
         let mut block = Block::new();
         let declared = self.names.members.clone();

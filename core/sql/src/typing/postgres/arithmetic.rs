@@ -12,11 +12,12 @@ use crate::Postgres;
 use wellhead_base::{Result, SqlState};
 use wellhead_expr::decimal::DIGITS_MAX;
 use wellhead_expr::expr::functions::CHECK_FLOAT;
-use wellhead_expr::expr::{call, lit};
+use wellhead_expr::expr::{Scalar, call, lit};
 use wellhead_expr::logical::SqlType;
 
 /// The scale of a quotient that has at most 18 digits before the point, and of any other.
 const QUOTIENT_SCALES: (u8, u8) = (20, 16);
+const SMALL_DIVISOR_DIGITS_MAX: u8 = 7;
 
 pub(super) const DEFINITIONS: &[Definition] = &[
     (&["round"], &[Numeric], |_, a| physical::call("round", a)),
@@ -147,8 +148,28 @@ fn quotient(mut args: Vec<Typed>) -> Result<Typed> {
     };
     let (longer, shorter) = QUOTIENT_SCALES;
     let scale = if digits + scale_of(&args[1]) <= DIGITS_MAX - longer { longer } else { shorter };
+    // A large divisor, such as 1e18, would leave few digits or none.
+    let shift = whole_digits(&args[1]).filter(|digits| *digits > SMALL_DIVISOR_DIGITS_MAX);
+    let scale = shift.map_or(scale, |digits| (shorter + digits - 1).clamp(scale, DIGITS_MAX - 1));
     args.push(int(scale.max(scale_of(&args[0])).into()));
     physical::call("_quotient", args)
+}
+
+/// The digits before the point of an exact constant.
+fn whole_digits(value: &Typed) -> Option<u8> {
+    let whole = constant_text(value)?.split('.').next()?.trim_start_matches('-').len();
+    whole.try_into().ok()
+}
+
+/// The digits of an exact constant.
+pub(super) fn constant_text(value: &Typed) -> Option<String> {
+    if !value.expr.columns().is_empty() {
+        return None;
+    }
+    match super::evaluate(&value.expr.clone().cast(wellhead_expr::Type::String))?? {
+        Scalar::String(text) => Some(text),
+        _ => None,
+    }
 }
 
 /// `round` or `trunc` to a constant number of places gives that many, also if it adds zeros.

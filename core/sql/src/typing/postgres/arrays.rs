@@ -2,7 +2,7 @@
 
 use super::super::literals::int;
 use super::super::{Typed, literal, physical};
-use super::coercion::is_untyped;
+use super::coercion::{comparison_key, is_untyped};
 use super::functions::Definition;
 use super::functions::Parameter::{Any, Array, Int, Text};
 use super::{constant_int, each, evaluate, kernel, list_of, mismatch, null};
@@ -15,9 +15,13 @@ use arrow_array::types::Int64Type;
 use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Schema;
 use wellhead_expr::chunk::Chunk;
-use wellhead_expr::expr::{Bound, Expr, call, lit};
+use wellhead_expr::expr::{Bound, Expr, Scalar, call, lit};
 use wellhead_expr::failures::FailureScope;
 use wellhead_expr::logical::SqlType;
+use wellhead_expr::types::integers;
+
+/// A longer list of constants is converted as a whole.
+pub(crate) const SHORT_LIST_MAX: usize = 256;
 
 pub(super) const DEFINITIONS: &[Definition] = &[
     (&["_generate_series"], &[Int, Int], |_, a| physical::call("generate_series", a)),
@@ -205,6 +209,40 @@ impl Postgres {
             }
         };
         self.call(function, vec![a, b])
+    }
+
+    /// `operand IN` the elements of a long constant array of its type, or of texts. They are
+    /// converted together, which is much faster than one by one. None for any other array.
+    pub fn is_in_long_list(&self, operand: &Typed, list: &Typed) -> Result<Option<Typed>> {
+        use SqlType::{Date, Numeric, PgTimestamp, PgTimestampTz, PgUuid};
+        let own = list_of(operand.ty.clone());
+        if !matches!(operand.ty, Date | Numeric | PgTimestamp | PgTimestampTz | PgUuid)
+            || list.ty != own && list.ty != list_of(SqlType::String)
+        {
+            return Ok(None);
+        }
+
+        let keys = each(self.convert(list.clone(), &own)?, &|value| Ok(comparison_key(value)))?;
+        let failures = FailureScope::enter();
+        let Some(keys) = constant_list(&keys.expr) else { return Ok(None) };
+        if keys.is_null(0) || !failures.take().is_empty() {
+            return Ok(None);
+        }
+        let keys = keys.as_list::<i32>().value(0);
+        if keys.len() <= SHORT_LIST_MAX {
+            return Ok(None);
+        }
+
+        let operand = comparison_key(operand.clone());
+        let key = |at: usize| match operand.ty {
+            _ if keys.is_null(at) => Scalar::Null,
+            SqlType::String => keys.as_string::<i32>().value(at).into(),
+            SqlType::Bytes => Scalar::Bytes(keys.as_binary::<i32>().value(at).to_vec()),
+            SqlType::Int => Scalar::Int(integers::values(&keys)[at]),
+            _ => Scalar::Timestamp(integers::values(&keys)[at]),
+        };
+        let args = [operand.expr.clone()].into_iter().chain((0..keys.len()).map(key).map(lit));
+        Ok(Some(Typed::new(call("in", args), SqlType::Bool)))
     }
 
     /// The elements of a constant array. None for any other value, for nested elements, and if one

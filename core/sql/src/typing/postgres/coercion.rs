@@ -158,11 +158,8 @@ impl Postgres {
         let (written, values) = (values.clone(), self.align(values)?);
         let is_equality = matches!(function, "=" | "!=" | "is_distinct" | "in");
         let key = |value: Typed| match value.ty {
-            PgTimestamp | PgTimestampTz => Typed::new(micros(value), Int),
-            PgInterval => interval_length(value),
-            Numeric => super::numeric::key(value),
             Json if is_equality => kernel("_pg_json_key", [value.expr], SqlType::String),
-            _ => value,
+            _ => comparison_key(value),
         };
 
         if has_millis
@@ -206,6 +203,18 @@ impl Postgres {
                 Some(Typed::new(Expr::Lit(Scalar::Timestamp(time / 1000)), Timestamp))
             }
         }
+    }
+}
+
+/// A value of one of the engine's types that compares as this one does.
+pub(super) fn comparison_key(value: Typed) -> Typed {
+    match value.ty {
+        PgTimestamp | PgTimestampTz => Typed::new(micros(value), Int),
+        PgInterval => interval_length(value),
+        Numeric => super::numeric::key(value),
+        PgUuid => value.with_type(SqlType::String),
+        Date => value.with_type(Timestamp),
+        _ => value,
     }
 }
 

@@ -7,7 +7,7 @@
 //! Comparisons and fixed shifts keep it, because windows, interval joins and scans recognize those.
 
 mod arithmetic;
-mod arrays;
+pub(crate) mod arrays;
 mod casts;
 mod coercion;
 mod functions;

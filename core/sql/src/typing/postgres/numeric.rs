@@ -27,6 +27,12 @@ fn is_exact(value: &Typed) -> bool {
     is_untyped(value) || value.ty.is_numeric() && !value.ty.is_float()
 }
 
+fn whole_constant(value: &Typed) -> Option<i64> {
+    let text = super::arithmetic::constant_text(value)?;
+    let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
+    if fraction.bytes().all(|digit| digit == b'0') { whole.parse().ok() } else { None }
+}
+
 impl Postgres {
     /// None leaves the call to the rules for other types.
     pub(super) fn numeric_call(&self, name: &str, args: &[Typed]) -> Option<Result<Typed>> {
@@ -38,6 +44,15 @@ impl Postgres {
         let (function, ty, types): (_, _, &[SqlType]) = match (name, args) {
             ("pow" | "^", [base, exponent]) if is_decimal(base) && exponent.ty == Int => {
                 ("numeric_power", Numeric, &[Numeric, Int])
+            }
+            ("pow" | "^", [base, exponent])
+                if base.ty.is_numeric()
+                    && is_exact(base)
+                    && is_decimal(exponent)
+                    && let Some(whole) = whole_constant(exponent) =>
+            {
+                let base = self.convert(base.clone(), &Numeric);
+                return Some(base.and_then(|base| self.call(name, vec![base, int(whole)])));
             }
             ("trim_scale", [value]) if is_exact(value) => (name, Numeric, &[Numeric]),
             ("scale", [value]) if is_exact(value) => (name, SqlType::Integer, &[Numeric]),

@@ -6,7 +6,7 @@ use super::functions::Parameter::{
     Any, Date, Float, Instant, Int, Interval, Local, LocalOrDate, Text,
 };
 use super::time::{self, interval, micros, of_micros, of_packed, packed};
-use super::types::WHOLE_NUMERIC;
+use super::types::{Modifier, Target, WHOLE_NUMERIC};
 use super::{evaluate, kernel, list_of, type_name};
 use crate::Postgres;
 use SqlType::{PgTimestamp, PgTimestampTz};
@@ -22,6 +22,8 @@ pub(super) const DEFINITIONS: &[Definition] = &[
     (&["now", "current_timestamp", "transaction_timestamp", "statement_timestamp"], &[], |_, _| {
         Ok(dates::now())
     }),
+    (&["current_timestamp"], &[Int], |pg, a| rounded_now(pg, PgTimestampTz, &a[0])),
+    (&["localtimestamp"], &[Int], |pg, a| rounded_now(pg, PgTimestamp, &a[0])),
     (&["current_date"], &[], |pg, _| pg.convert(dates::now(), &SqlType::Date)),
     (&["localtimestamp"], &[], |pg, _| pg.convert(dates::now(), &PgTimestamp)),
     (&["localtime"], &[], |pg, _| pg.convert(dates::now(), &SqlType::Time)),
@@ -278,4 +280,11 @@ fn format(pg: &Postgres, mut args: Vec<Typed>) -> Result<Typed> {
         probe(sample, || format!("the template {template} has a field that is not supported"))?;
     }
     Ok(kernel("_pg_format_time", [micros(args.remove(0)), template, zone], SqlType::String))
+}
+
+fn rounded_now(pg: &Postgres, ty: SqlType, digits: &Typed) -> Result<Typed> {
+    let digits = super::constant_int(&digits.expr).and_then(|n| u32::try_from(n).ok());
+    let why = "the precision of a time must be a constant that is not negative";
+    let digits = digits.ok_or_else(|| Error::sql(SqlState::SyntaxError, why))?;
+    pg.cast(dates::now(), &Target { ty, modifier: Modifier::Precision(digits.min(6)) })
 }
