@@ -79,7 +79,7 @@ def test_a_statement_that_would_exceed_the_memory_limit_is_not_parsed(tmp_path):
     [
         ("SELECT 'NaN'::numeric", "use double precision"),
         ("SELECT 'today'::date", "current_date"),
-        ("SELECT interval(0) '1.6 seconds'", "interval without fields"),
+        ("SELECT '1'::interval hour", "interval without fields"),
         ("SELECT FROM (VALUES (1)) v", "a result needs a column"),
     ],
 )

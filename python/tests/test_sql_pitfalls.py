@@ -73,7 +73,7 @@ def test_a_statement_has_its_standard_values(node, engine):
 
 
 @pytest.mark.parametrize("engine", ENGINES)
-@pytest.mark.parametrize("call", ["to_char(wall, 'YYYY-RM')", "date_format(wall, 'YYYY-MM')"])
+@pytest.mark.parametrize("call", ["to_char(wall, 'FXYYYY')", "date_format(wall, 'YYYY-MM')"])
 def test_an_unsupported_template_is_refused(node, engine, call):
     with pytest.raises(ValueError, match="unsupported field|field that is not supported"):
         node.run(engine, f"SELECT {call} FROM orders")

@@ -12,10 +12,11 @@ from stranger import REPO, at_home, commit, one, run, serving
 CRATES = {
     "": 84,  # with serde_json for CloudEvents, and two versions of digest for the sake of crc-fast
     "broker": 125,  # with two versions of parking_lot, since prometheus-client has the earlier one
-    "streams": 158,  # with ring, which encrypts the lookups between processes
-    "broker,streams": 181,
-    "broker,streams,tls": 244,
-    "broker,sql": 310,
+    # With ring, which encrypts the lookups between processes, and fancy-regex for SQL's patterns.
+    "streams": 161,
+    "broker,streams": 184,
+    "broker,streams,tls": 247,
+    "broker,sql": 313,
 }
 
 

@@ -23,8 +23,8 @@ pub trait Catalog {
         false
     }
 
-    /// Whether the plan will have its timestamps as text, which each scan must then normalize. That
-    /// continues the state of a query of release 0.5.0.
+    /// Whether the plan will have its timestamps as text, which each scan must then normalize, and
+    /// groups intervals and JSON by their text. That continues the state of a query of 0.5.0.
     fn has_text_times(&self) -> bool {
         false
     }

@@ -15,7 +15,8 @@ pub enum Typing {
     /// Release 0.5.0 or an earlier one has compiled it.
     #[default]
     Release5,
-    /// It was edited since. Its timestamps are still text, so that its state or its files continue.
+    /// It was edited since. Its timestamps are still text, and so are the intervals and the JSON in
+    /// its keys, so that its state or its files continue.
     TextTimes,
     Current,
 }

@@ -379,6 +379,11 @@ impl Compiler<'_> {
         self.stored_job(object).is_some_and(|job| job.typing != Typing::Current)
     }
 
+    fn may_group_by_text(&self, object: &Object) -> bool {
+        let mut columns = object.uses.iter().flat_map(|name| self.catalog.columns(name)).flatten();
+        columns.any(|(_, ty)| ty.is_json() || ty == SqlType::PgInterval)
+    }
+
     /// The stored query whose statement this object repeats.
     fn repeated(&self, new: &Object) -> Option<&Job> {
         let old = self.session.catalog.get(new.id)?;
@@ -393,6 +398,8 @@ impl Compiler<'_> {
             && let Some(text) = with_text_times(&stored)
         {
             stored = self.stored(&load_plan(self.session.node, self.session.caller, &text)?);
+            typing = Typing::TextTimes;
+        } else if self.keeps_text_times(object) && self.may_group_by_text(object) {
             typing = Typing::TextTimes;
         }
 

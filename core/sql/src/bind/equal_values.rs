@@ -7,9 +7,14 @@ use crate::typing::{Typed, postgres};
 use wellhead_expr::expr::Expr;
 
 impl Binder<'_> {
+    /// A query of release 0.5.0 has the texts in its keys, and keeps them with its state.
+    pub fn groups_by_value(&self) -> bool {
+        self.postgres().is_some() && !self.catalog.has_text_times()
+    }
+
     /// The same value for all that equal this one.
     pub fn canonical(&self, value: Typed) -> Typed {
-        self.postgres().and_then(|_| postgres::canonical(&value)).unwrap_or(value)
+        if self.groups_by_value() { postgres::canonical(&value).unwrap_or(value) } else { value }
     }
 
     fn value_of(&self, id: ColumnId, e: &Expr) -> Typed {
@@ -17,7 +22,7 @@ impl Binder<'_> {
     }
 
     pub fn group_equal_values(&mut self, group_by: &mut GroupBy) {
-        let has_plain_keys = group_by.sets.is_none() && self.postgres().is_some();
+        let has_plain_keys = group_by.sets.is_none() && self.groups_by_value();
         for key in &mut group_by.keys {
             let value = self.value_of(key.id, &key.expr);
             let Some(hidden) = postgres::group_key(&value).filter(|_| has_plain_keys) else {
@@ -45,7 +50,7 @@ impl Binder<'_> {
     /// Does the same for DISTINCT.
     pub fn distinguish_by_value(&mut self, select: &mut Select) {
         let mut keys = match &select.distinct {
-            _ if self.postgres().is_none() => return,
+            _ if !self.groups_by_value() => return,
             Distinct::No => return,
             Distinct::Rows => select.items.iter().map(|item| item.id).collect(),
             Distinct::On(keys) => keys.clone(),

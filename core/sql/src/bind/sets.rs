@@ -95,7 +95,9 @@ impl Binder<'_> {
                 let column = column.or_else(|_| self.convert(constant, &ty))?;
                 let column = Typed::new(column, ty.clone());
                 if step.operator == SetOperator::Union {
-                    needs_keys |= !step.all && postgres::canonical(&column).is_some();
+                    needs_keys |= !step.all
+                        && self.groups_by_value()
+                        && postgres::canonical(&column).is_some();
                     row.push(column.expr);
                 } else {
                     row.push(self.canonical(column).expr);

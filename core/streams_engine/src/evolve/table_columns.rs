@@ -139,8 +139,8 @@ mod tests {
         let mut rng = Rng::seeded(1);
         for time in 0..200 {
             let [key, g, v, w] = [8, 3, 10, 10].map(|n| rng.below(n));
-            // A number is a bad value for `note`, which no query reads.
-            let note = if w == 0 { "1" } else { "\"x\"" };
+            // An array is a bad value for `note`, which no query reads.
+            let note = if w == 0 { "[]" } else { "\"x\"" };
             let row = format!(r#"{{"g":{g},"v":{v},"w":{w},"note":{note}}}"#);
             let value = (v > 0).then_some(row.as_bytes());
             driver.pipe("t", Some(key.to_string().as_bytes()), value, time).unwrap();

@@ -7,35 +7,37 @@ use std::fmt::Write;
 /// What a connection takes from PostgreSQL, for each of [`TABLES`]. A test of `wellhead_sql`
 /// compares the page with the definitions.
 const POSTGRES: [&str; TABLES.len()] = [
-    "= != <> < <= > >= num_nonnulls num_nulls",
+    "= != <> < <= > >= num_nonnulls num_nulls pg_typeof",
     "AND OR NOT",
-    "+ - * / % ^ & | # ~ << >> abs ceil ceiling div floor mod round sign trunc",
+    "+ - * / % ^ & | # ~ << >> abs ceil ceiling div floor mod round sign to_number trunc",
     "acos acosh asin asinh atan atan2 atanh cbrt cos cosh cot degrees exp factorial gcd lcm ln log
      log10 min_scale pi pow power radians random sin sinh sqrt tan tanh width_bucket",
     "CASE coalesce greatest least nullif",
     "|| ^@ ~ ~* !~ !~* LIKE ILIKE ascii bit_length btrim char_length character_length chr concat
      concat_ws format initcap left length lower lpad ltrim octet_length overlay position
-     quote_literal quote_nullable regexp_count regexp_instr regexp_like regexp_match regexp_matches
-     regexp_replace regexp_split_to_array regexp_split_to_table regexp_substr repeat replace reverse
-     right rpad rtrim split_part starts_with string_to_array string_to_table strpos substr substring
-     translate trim upper",
+     quote_ident quote_literal quote_nullable regexp_count regexp_instr regexp_like regexp_match
+     regexp_matches regexp_replace regexp_split_to_array regexp_split_to_table regexp_substr
+     repeat replace reverse right rpad rtrim split_part starts_with string_to_array
+     string_to_table strpos substr substring translate trim upper",
     "age current_date current_timestamp date date_bin date_part date_trunc extract isfinite
      justify_days justify_hours justify_interval localtime localtimestamp make_date make_interval
      make_time make_timestamp make_timestamptz now overlaps statement_timestamp timezone to_char
      to_date to_timestamp transaction_timestamp",
-    "-> ->> #> #>> #- @> <@ ? ?| ?& array_to_json json_array_length jsonb_array_elements
-     jsonb_array_elements_text jsonb_array_length jsonb_build_array jsonb_build_object jsonb_concat
-     jsonb_contained jsonb_contains jsonb_each jsonb_each_text jsonb_exists jsonb_exists_all
-     jsonb_exists_any jsonb_extract_path jsonb_extract_path_text jsonb_insert jsonb_object
-     jsonb_object_keys jsonb_pretty jsonb_set jsonb_strip_nulls jsonb_to_record jsonb_to_recordset
-     jsonb_typeof row_to_json to_jsonb",
+    "-> ->> #> #>> #- @> <@ ? ?| ?& array_to_json json_array_length json_build_array
+     json_build_object json_object jsonb_array_elements jsonb_array_elements_text
+     jsonb_array_length jsonb_build_array jsonb_build_object jsonb_concat jsonb_contained
+     jsonb_contains jsonb_delete jsonb_delete_path jsonb_each jsonb_each_text jsonb_exists
+     jsonb_exists_all jsonb_exists_any jsonb_extract_path jsonb_extract_path_text jsonb_insert
+     jsonb_object jsonb_object_keys jsonb_pretty jsonb_set jsonb_strip_nulls jsonb_to_record
+     jsonb_to_recordset jsonb_typeof row_to_json to_json to_jsonb",
     "|| @> <@ && array_append array_cat array_fill array_length array_lower array_position
      array_positions array_prepend array_remove array_replace array_to_string array_upper
      cardinality generate_series unnest",
     "row",
     "",
     "",
-    "convert_from convert_to decode encode gen_random_uuid md5 sha256 sha512 to_hex",
+    "convert_from convert_to decode encode gen_random_uuid get_byte md5 set_byte sha224 sha256
+     sha384 sha512 to_hex",
 ];
 
 /// Names that a connection refuses, because they mean something else in PostgreSQL.
