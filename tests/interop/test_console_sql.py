@@ -162,6 +162,7 @@ def test_no_statement_opens_a_file_or_url(node: Node, api: Api) -> None:
             ("download", f"SELECT * FROM {source}"),
             ("execute", f"SELECT * FROM {source}"),
             ("execute", f"INSERT INTO target SELECT * FROM {source}"),
+            ("execute", f"INSERT INTO target VALUES ('jam', (SELECT max(n) FROM {source}))"),
             ("execute", f"CREATE TABLE copied AS SELECT * FROM {source}"),
             ("execute", f"UPDATE target SET n = (SELECT max(n) FROM {source})"),
             ("execute", f"UPDATE target SET n = f.n FROM {source} AS f"),
@@ -170,7 +171,6 @@ def test_no_statement_opens_a_file_or_url(node: Node, api: Api) -> None:
             with pytest.raises(Refused, match="^400 .*opens no files"):
                 send(api, route, sql)
         for sql, why in [
-            (f"INSERT INTO target VALUES ('jam', (SELECT max(n) FROM {source}))", "a constant"),
             (f"DELETE FROM target RETURNING (SELECT max(n) FROM {source})", "only allowed in"),
             (f"CREATE VIEW copied AS SELECT * FROM {source}", "no stream or table"),
             (f"CREATE MATERIALIZED VIEW copied AS SELECT * FROM {source}", "no stream or table"),

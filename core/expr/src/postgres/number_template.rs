@@ -116,9 +116,10 @@ impl Template {
         };
 
         let required = fraction.iter().rposition(|zero| *zero).map_or(0, |at| at + 1);
-        let shown = match self.is_padded {
-            true => decimals.len(),
-            false => decimals.trim_end_matches('0').len().max(required),
+        let shown = if self.is_padded {
+            decimals.len()
+        } else {
+            decimals.trim_end_matches('0').len().max(required)
         };
         let first_zero = whole.iter().position(|zero| *zero).unwrap_or(usize::MAX);
         let omits_zero = integer == "0" && shown > 0 && first_zero == usize::MAX;

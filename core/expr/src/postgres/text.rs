@@ -70,7 +70,7 @@ pub fn of_arrays(arrays: &[Option<&str>]) -> Option<String> {
 
 /// `(1,"a b",)`, whose last field is null.
 pub fn of_row(fields: &[Option<&str>]) -> String {
-    let write = |field: &Option<&str>| match *field {
+    let write = |field: Option<&str>| match field {
         None => String::new(),
         Some(text)
             if text.is_empty()
@@ -80,7 +80,7 @@ pub fn of_row(fields: &[Option<&str>]) -> String {
         }
         Some(text) => text.to_owned(),
     };
-    format!("({})", fields.iter().map(write).collect::<Vec<_>>().join(","))
+    format!("({})", fields.iter().copied().map(write).collect::<Vec<_>>().join(","))
 }
 
 /// The inverse of [`of_array`], for one dimension.

@@ -39,11 +39,11 @@ pub fn write(ty: &SqlType, syntax: &Syntax, column: &ArrayRef, row: usize, out: 
     match (ty, syntax) {
         _ if column.is_null(row) => out.extend_from_slice(b"null"),
         (SqlType::Float | SqlType::Real, _) if !float().is_finite() => {
-            write_json_text(&float().to_string(), out)
+            write_json_text(&float().to_string(), out);
         }
         // This has no exponent, and no fraction if the number is whole.
         (SqlType::Float | SqlType::Real, Syntax::Integer) => {
-            write_json_text(&float().to_string(), out)
+            write_json_text(&float().to_string(), out);
         }
         (SqlType::Decimal { scale: scale @ 1.., .. }, Syntax::Integer) => {
             plain(out);
