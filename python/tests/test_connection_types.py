@@ -6,6 +6,8 @@ import uuid
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 
+import numpy as np
+import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
@@ -100,6 +102,64 @@ def test_a_load_has_the_types_of_a_declared_table(db, tmp_path):
     (tmp_path / "parts.csv").write_text("n,version\n1,2.50\n")
     db.load(tmp_path / "parts.csv", "parts")
     assert rows(db, "SELECT * FROM parts") == [(1, "2.50")]
+
+
+@pytest.mark.parametrize("replace", [False, True])
+def test_a_declared_table_keeps_the_digits_of_a_loaded_file(db, tmp_path, replace):
+    table = "replaced" if replace else "appended"
+    db.execute(f"CREATE TABLE {table} (code text, price numeric)")
+    (tmp_path / "parts.csv").write_text("code,price\n1.10,1.50\n2.2,0.125\n")
+    db.load(tmp_path / "parts.csv", table, replace=replace)
+    found = rows(db, f"SELECT code, price::text FROM {table} ORDER BY code")
+    assert found == [("1.10", "1.50"), ("2.2", "0.125")]
+
+
+def test_an_insert_reads_a_file_with_the_types_of_its_table(db, tmp_path):
+    db.execute("CREATE TABLE copied (id int PRIMARY KEY, code text, price numeric)")
+    (tmp_path / "a.csv").write_text("n,c,p\n1,1.10,1.50\n2,2.20,0.10\n")
+    (tmp_path / "b.jsonl").write_text('{"n": 3, "p": 0.12345678901234567890}\n')
+    db.execute(f"INSERT INTO copied SELECT * FROM '{tmp_path}/a.csv' WHERE n < ?", [2])
+    db.execute(f"INSERT INTO copied (price, id) SELECT p, n FROM '{tmp_path}/b.jsonl'")
+
+    # A condition still compares the numbers.
+    db.execute(f"INSERT INTO copied SELECT * FROM '{tmp_path}/a.csv' WHERE c BETWEEN 2 AND 10")
+    assert rows(db, "SELECT id, code, price::text FROM copied ORDER BY id") == [
+        (1, "1.10", "1.50"),
+        (2, "2.2", "0.10"),
+        (3, None, "0.12345678901234567890"),
+    ]
+
+
+def test_a_generator_may_have_longer_decimals_after_its_first_rows(db):
+    prices = [Decimal("1.50")] * 150 + [Decimal("0.12345678901234567890")]
+
+    def reused_rows():
+        row = {"raw": b"\xff"}
+        for row["n"], row["price"] in enumerate(prices):
+            yield row
+
+    db.load(reused_rows(), "generated")
+    assert rows(db, "SELECT n, price, raw FROM generated ORDER BY n") == [
+        (n, price, b"\xff") for n, price in enumerate(prices)
+    ]
+
+
+def test_a_text_with_a_nul_is_refused(db):
+    db.execute("CREATE TABLE notes (body text)")
+    with pytest.raises(dbapi.DataError, match="column body: a text cannot have the character NUL"):
+        db.execute("INSERT INTO notes VALUES ('a'), (?)", ["a\0b"])
+    assert rows(db, "SELECT count(*) FROM notes") == [(0,)]
+
+
+def test_parameters_of_numpy_and_pandas(db):
+    moments = np.array([MOMENT.replace(tzinfo=None), "NaT"], dtype="M8[ns]")
+    found = rows(db, "SELECT ?, ?, ?::int", [moments[0], moments, pd.NA])
+    assert found == [(MOMENT, [MOMENT, None], None)]
+
+
+def test_a_rounded_mean_has_its_scale_in_arrow(db):
+    result = db.execute("SELECT round(avg(n), 2) AS mean FROM generate_series(1, 2) AS n")
+    assert result.to_arrow().schema.field("mean").type == pa.decimal128(38, 2)
 
 
 def test_loaded_rows_keep_their_decimals_and_bytes(db):

@@ -258,10 +258,6 @@ impl Cluster {
     pub fn failure(&self, e: &Error) -> Failure {
         match e.code {
             Code::TRANSPORT | Code::ALL_BROKERS_DOWN | Code::RESOLVE | Code::TIMED_OUT => {
-                if reports_no_majority(e) {
-                    // The broker responds but cannot complete the request.
-                    return no_majority();
-                }
                 let at = if e.message().contains(&self.bootstrap) {
                     String::new()
                 } else {
@@ -385,11 +381,6 @@ impl NameSuggester {
             _ => Suggestion::NoMatch,
         }
     }
-}
-
-/// Brokers of all releases tell this from other causes of `NOT_CONTROLLER` only in their message.
-fn reports_no_majority(e: &Error) -> bool {
-    e.message().ends_with("the cluster takes no changes")
 }
 
 pub fn no_majority() -> Failure {

@@ -5,6 +5,8 @@
 //!
 //! A result is exact within 38 digits. A longer one is rounded if it has decimal places to give up.
 
+pub mod powers;
+
 use crate::decimal::{self, DIGITS_MAX, Decimal, pow10};
 use crate::expr::decimal_column;
 use crate::types::{Type, nested};
@@ -116,6 +118,9 @@ pub fn trim_all(array: &ArrayRef, ty: &Type) -> ArrayRef {
 }
 
 fn wide_pow10(n: u8) -> Option<i256> {
+    if n <= DIGITS_MAX {
+        return Some(i256::from_i128(pow10(n)));
+    }
     i256::from_i128(10).checked_pow(n.into())
 }
 
@@ -196,27 +201,6 @@ pub fn divide(a: Decimal, b: Decimal) -> Option<Decimal> {
     })
 }
 
-/// It has 16 decimal places, or those of its base.
-pub fn power(base: Decimal, exponent: i64) -> Option<Decimal> {
-    let mut result = Decimal::new(1, 0)?;
-    let mut factor = trim(base);
-    if exponent < 0 {
-        factor = trim(divide(Decimal::new(pow10(DIGITS_MAX - 1), DIGITS_MAX - 1)?, factor)?);
-    }
-
-    let mut rest = exponent.unsigned_abs();
-    while rest > 0 {
-        if rest % 2 == 1 {
-            result = multiply(result, factor)?;
-        }
-        rest /= 2;
-        if rest > 0 {
-            factor = multiply(factor, factor)?;
-        }
-    }
-    round(result, base.scale().max(SIGNIFICANT_DIGITS).into(), Rounding::Nearest)
-}
-
 #[derive(Clone, Copy)]
 pub enum Rounding {
     /// Half away from zero.
@@ -258,27 +242,28 @@ mod tests {
     }
 
     proptest! {
-        #[test]
-        fn bytes_round_trip_and_sort_by_value(a in any_value(), b in any_value()) {
-            prop_assert_eq!(decode(&encode(a)), Some(a));
-            let order = wide_units(a, DIGITS_MAX).cmp(&wide_units(b, DIGITS_MAX));
-            prop_assert_eq!(encode(a)[..KEY_BYTES].cmp(&encode(b)[..KEY_BYTES]), order);
-            prop_assert_eq!(&encode(trim(a))[..KEY_BYTES], &encode(a)[..KEY_BYTES]);
-        }
+            #[test]
+            fn bytes_round_trip_and_sort_by_value(a in any_value(), b in any_value()) {
+                prop_assert_eq!(decode(&encode(a)), Some(a));
+                let order = wide_units(a, DIGITS_MAX).cmp(&wide_units(b, DIGITS_MAX));
+                prop_assert_eq!(encode(a)[..KEY_BYTES].cmp(&encode(b)[..KEY_BYTES]), order);
+                prop_assert_eq!(&encode(trim(a))[..KEY_BYTES], &encode(a)[..KEY_BYTES]);
+            }
 
-        #[test]
-        fn nothing_panics(a in any_value(), b in any_value(), n: i64, shift in 0..64, bytes: [u8; 18]) {
-            for operator in [add, multiply, divide, remainder, whole_quotient] {
-                operator(a, b);
+            #[test]
+            fn nothing_panics(a in any_value(), b in any_value(), n: i64, shift in 0..64, bytes: [u8; 18]) {
+                for operator in [add, multiply, divide, remainder, whole_quotient, powers::power, powers::log] {
+                    operator(a, b);
+                }
+                for rounding in [Rounding::Nearest, Rounding::TowardZero, Rounding::Down, Rounding::Up] {
+                    round(a, n >> shift, rounding);
+                }
+                for function in [powers::sqrt, powers::exp, powers::ln] { function(a); }
+    powers::variance(n >> shift, n, a, b);
+                decode(&bytes);
+                export(&column([Some(a), Some(b), None].into_iter()));
             }
-            for rounding in [Rounding::Nearest, Rounding::TowardZero, Rounding::Down, Rounding::Up] {
-                round(a, n >> shift, rounding);
-            }
-            power(a, n >> shift);
-            decode(&bytes);
-            export(&column([Some(a), Some(b), None].into_iter()));
         }
-    }
 
     #[test]
     fn a_long_result_gives_up_only_decimal_places() {

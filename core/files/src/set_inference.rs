@@ -174,7 +174,7 @@ impl SampledFile {
                 (Type::String, own) if !is_time && (is_csv || own == Type::Int) => {
                     self.overrides.read_as_text(&column.name);
                 }
-                (Type::Decimal { .. }, Type::Int | Type::Float) if is_csv => {
+                (Type::Decimal { .. } | Type::Numeric, Type::Int | Type::Float) if is_csv => {
                     self.overrides.set_type(&column.name, shared);
                 }
                 _ => {}

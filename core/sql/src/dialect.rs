@@ -27,16 +27,20 @@ impl Default for Postgres {
 }
 
 impl Postgres {
-    /// An offset or abbreviation is refused, since PostgreSQL reads those by other rules here.
+    /// An offset such as `GMT+02:00` or `+02:00` is west of Greenwich, as in PostgreSQL. That reads a
+    /// bare number or an abbreviation by other rules here, so those are refused.
     pub fn with_zone(name: &str) -> Result<Postgres> {
         if [UTC, "GMT", "Etc/UTC"].iter().any(|utc| utc.eq_ignore_ascii_case(name)) {
             return Ok(Postgres::default());
         }
-        if !name.contains('/') || Zone::parse(name).is_none() {
+        let is_unsigned = name.starts_with(|c: char| c.is_ascii_digit());
+        let zone = if is_unsigned { format!("+{name}") } else { name.to_owned() };
+        let is_named_offset = name.starts_with(char::is_alphabetic) && name.contains(['+', '-']);
+        if !(name.contains(['/', ':']) || is_named_offset) || Zone::parse(&zone).is_none() {
             let why = format!("'{name}' is not a time zone: use UTC or a name such as Europe/Oslo");
             return Err(Error::sql(SqlState::InvalidParameterValue, why));
         }
-        Ok(Postgres { zone: name.into() })
+        Ok(Postgres { zone: zone.into() })
     }
 
     pub fn zone(&self) -> &str {

@@ -11,7 +11,7 @@ use arrow_array::{
     Array, ArrayRef, cast::AsArray, types::Int64Type, types::TimestampMillisecondType,
 };
 use std::sync::Arc;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::numeric;
 
 /// An encoded record with its optional event time.
@@ -138,10 +138,10 @@ fn check_round_trip(
     decoder.event_times(&columns, &values, &times, &mut bad)?;
 
     let refused = |row: i64, why: String| {
-        Err(Error::invalid_arg(format!(
-            "row {row} could not be read back from {}: {why}",
-            entry.name
-        )))
+        Err(Error::sql(
+            SqlState::DataException,
+            format!("row {row} could not be read back from {}: {why}", entry.name),
+        ))
     };
     if let Some((row, why)) = bad.pop_first() {
         return refused(row as i64 + 1, why);

@@ -10,12 +10,13 @@ import sys
 import warnings
 from collections.abc import Sized
 from contextlib import nullcontext
+from itertools import chain, islice
 from typing import IO, Any, Callable, Dict, Iterable, List, Mapping, NamedTuple, Optional, Sequence, Tuple, Union
 
 from ._broker import Bootstrap, borrow, give_back, nearest_cluster
 from ._callbacks import synchronous
 from ._conf import _text
-from ._exact_types import HeldRows, exact_types
+from ._exact_types import SAMPLE_ROWS, HeldRows, exact_types
 from ._frames import with_index_columns
 from ._progress import Counter, running
 from ._record_classes import is_record_class, to_builtin
@@ -195,7 +196,7 @@ def load(
 
     sources = _sources(source)
     if len(sources) == 1 and isinstance(sources[0][1], _Rows):
-        exact = exact_types(sources[0][1].held_rows).items()
+        exact = exact_types(sources[0][1].held_rows, sources[0][1].holds_all).items()
         options += [("type", f"{name}={type_}") for name, type_ in exact if name not in (types or {})]
     if topic is None and not dry_run:
         topic = _topic(sources[0][0]) if sources else None
@@ -283,8 +284,12 @@ def _sources(source: Any) -> List[Tuple[str, Any]]:
         first = next(rows, None)
         if isinstance(first, (str, os.PathLike)):
             return [one for path in [first, *rows] for one in _sources(path)]
-        held_rows = (lambda: map(_row, source)) if type(source) in (list, tuple) else tuple
-        return [("rows.jsonl", _Rows([] if first is None else [_row(first)], rows, held_rows))]
+        if type(source) in (list, tuple):
+            head = [] if first is None else [_row(first)]
+            return [("rows.jsonl", _Rows(head, rows, lambda: map(_row, source), True))]
+        # A generator may yield the same dict again, with other values.
+        head = [] if first is None else [dict(_row(row)) for row in chain([first], islice(rows, SAMPLE_ROWS - 1))]
+        return [("rows.jsonl", _Rows(head, rows, lambda: head, len(head) < SAMPLE_ROWS))]
     raise TypeError(f"load() takes a path, a file, a table or rows as dicts, not {type(source).__name__}")
 
 
@@ -351,25 +356,23 @@ def _row(row: Any) -> Dict[str, Any]:
 class _Rows(io.RawIOBase):
     """Rows as lines of JSON, a few at a time."""
 
-    def __init__(self, first: List[Dict[str, Any]], rows: Iterable[Any], held_rows: HeldRows) -> None:
-        self._rows = (first, rows)
-        #: Iterates over the same rows again. There are none if they can be read only once.
+    def __init__(self, first: List[Dict[str, Any]], rows: Iterable[Any], held_rows: HeldRows, holds_all: bool) -> None:
+        self._rows = chain(first, rows)
+        #: Iterates over the same rows again, or over the first ones if they can be read only once.
         self.held_rows = held_rows
+        self.holds_all = holds_all
 
     def read(self, size: int = -1) -> bytes:
-        first, rows = self._rows
-        self._rows = ([], rows)
         out: List[bytes] = []
         length = 0
-        for part in (first, rows):
-            for row in part:
-                line = json.dumps(_row(row), default=_json, ensure_ascii=False)
-                if _EXACT in line:
-                    line = _NUMBER.sub(r"\1", line)
-                out.append(line.encode() + b"\n")
-                length += len(out[-1])
-                if 0 <= size <= length:
-                    return b"".join(out)
+        for row in self._rows:
+            line = json.dumps(_row(row), default=_json, ensure_ascii=False)
+            if _EXACT in line:
+                line = _NUMBER.sub(r"\1", line)
+            out.append(line.encode() + b"\n")
+            length += len(out[-1])
+            if 0 <= size <= length:
+                break
         return b"".join(out)
 
 

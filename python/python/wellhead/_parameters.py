@@ -5,6 +5,7 @@ import datetime
 import decimal
 import json
 import numbers
+import sys
 import warnings
 import uuid
 from collections.abc import Callable, Mapping, Sequence
@@ -77,12 +78,20 @@ def _value_for_connection(value: Any) -> Any:
         return {"interval": f"{value.days} days {value.seconds}.{value.microseconds:06} seconds"}
     if isinstance(value, (list, tuple, set, frozenset)):
         return [_value_for_connection(element) for element in value]
+    if kind.__module__ == "numpy" and getattr(getattr(value, "dtype", None), "kind", "") == "M":
+        # It is an instant in UTC. In nanoseconds, `tolist` would give integers.
+        if value.ndim:
+            return [_value_for_connection(element) for element in value]
+        if isinstance(moment := value.astype("M8[us]").item(), datetime.datetime):
+            return _value_for_connection(moment.replace(tzinfo=datetime.UTC))
     return _value(value)
 
 
 def _value(value: Any) -> Any:
     if value is None or isinstance(value, (bool, str)):
         return value
+    if value is getattr(sys.modules.get("pandas"), "NA", None):
+        return None
     if isinstance(value, datetime.date) and not isinstance(value, datetime.datetime):
         return {"date": value.isoformat()}
     if is_moment(value):

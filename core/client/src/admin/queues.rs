@@ -1,7 +1,6 @@
 //! The setup of a job queue: a topic, a share group and a dead-letter topic.
 
 use super::call::outcome;
-use super::compat::rejects_queue_topics;
 use super::configs::SOURCE_TOPIC;
 use super::group_configs::{
     Configs, DEAD_LETTER_TOPIC, QUEUE_TOPICS, SOURCE_GROUP, dead_letter_topic_of,
@@ -206,7 +205,7 @@ impl QueueSetup<'_> {
         if let Some(listing) = self.topic_listing() {
             match validate([changes.clone(), vec![listing]].concat()) {
                 // The ACLs or the controller may be those of release 0.3, which lists no topics.
-                Err(e) if is_denial(&e) || rejects_queue_topics(&e) => {
+                Err(e) if is_denial(&e) || e.code == Code::INVALID_CONFIG => {
                     unlisted = Some(e);
                 }
                 result => return result,

@@ -228,10 +228,7 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
     let admin = Admin::new(job.properties.iter().map(|(k, v)| (k, v)))?;
     let producer = producer(job, &[])?;
     let existing = find_topic(&admin, &job.topic, job.timeout)?;
-    let stored = match existing {
-        Some(_) if !job.replace => schema::stored(&admin, job)?.or_else(|| schema::declared(job)),
-        _ => None,
-    };
+    let stored = if existing.is_some() { schema::of_target(&admin, job)? } else { None };
     let files = SetInference::of(inputs, &job.options, stored.as_ref().map_or(&[], |s| &s.value))?;
     let mut planner = Planner { job, admin: &admin, producer: &producer, files: &files, observer };
     let plans = planner.plan(existing.as_ref(), stored).map_err(refused)?;

@@ -3,7 +3,8 @@
 use super::settings::Job;
 use wellhead::streams::Format;
 use wellhead::streams::topic_schema::{self, Column, SqlType, TopicSchema, Types, common_type};
-use wellhead::{Admin, Code, Error, Result};
+use wellhead::{Admin, Error, Result};
+use wellhead_base::SqlState;
 use wellhead_files::Reader;
 use wellhead_session::Connection;
 
@@ -20,22 +21,30 @@ pub fn of_file(reader: &Reader, job: &Job) -> TopicSchema {
     schema
 }
 
-/// The schema of an existing topic. None if it has none, or if that may not be read.
-pub fn stored(admin: &Admin, job: &Job) -> Result<Option<TopicSchema>> {
-    match topic_schema::fetch(admin, &job.topic, job.timeout) {
-        Err(e) if e.code == Code::TOPIC_AUTHORIZATION_FAILED => Ok(None),
-        fetched => fetched,
+/// The schema that the records of a load will join, with the types that SQL has declared under the
+/// topic's name. A replacement joins only those. What the user may not read is left out.
+pub fn of_target(admin: &Admin, job: &Job) -> Result<Option<TopicSchema>> {
+    let stored =
+        if job.replace { Ok(None) } else { topic_schema::fetch(admin, &job.topic, job.timeout) };
+    let stored = unless_denied(stored)?;
+
+    let connection = Connection::new(&job.properties, job.timeout)?;
+    let declared = unless_denied(connection.stored_columns(&job.topic))?;
+    if declared.is_empty() {
+        return Ok(stored);
     }
+
+    let mut schema = stored.unwrap_or_else(|| TopicSchema::new(Format::Json, Vec::new()));
+    schema.value.retain(|column| declared.iter().all(|(name, _)| *name != column.name));
+    schema.value.splice(..0, declared.iter().map(|(name, ty)| Column::new(name, ty.widened())));
+    Ok(Some(schema))
 }
 
-/// The columns that SQL has declared under the topic's name. A user who may only write to the topic
-/// cannot see them, and neither can anyone while SQL is paused.
-pub fn declared(job: &Job) -> Option<TopicSchema> {
-    let connection = Connection::new(&job.properties, job.timeout).ok()?;
-    let columns = connection.stored_columns(&job.topic).ok()?;
-    let columns: Vec<_> =
-        columns.iter().map(|(name, ty)| Column::new(name, ty.widened())).collect();
-    (!columns.is_empty()).then(|| TopicSchema::new(Format::Json, columns))
+fn unless_denied<T: Default>(read: Result<T>) -> Result<T> {
+    match read {
+        Err(e) if e.sql_state() == SqlState::InsufficientPrivilege => Ok(T::default()),
+        read => read,
+    }
 }
 
 /// Fails if a file's column would turn the known values into text or JSON, so that equal values
@@ -60,9 +69,11 @@ pub fn check_types(
             && matches!(common, Json | String)
             && common != old
         {
+            let advice =
+                if job.replace { "" } else { ", or load all rows with the option replace" };
             return Err(Error::invalid_arg(format!(
                 "{file}: column {:?} is {new}, but {old} in the other rows of {}. Correct the file \
-                 or how it is read (type, dates, decimal), or load all rows with the option replace",
+                 or how it is read (type, dates, decimal){advice}",
                 column.name, job.topic
             )));
         }

@@ -3,12 +3,14 @@
 use super::cast::write_value;
 use super::eval::{Kernel, Value, nulls};
 use crate::failures::{self, FailureKind};
-use crate::numeric;
 use crate::postgres::time_template::has_only_large_numbers;
+use crate::postgres::timestamp;
 use crate::types::Type;
+use crate::{decimal, numeric};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Decimal128Type, Float64Type, Int64Type};
 use arrow_array::{Array, ArrayRef};
+use arrow_schema::DataType;
 use std::sync::Arc;
 use wellhead_base::SqlState;
 
@@ -113,8 +115,9 @@ impl Check {
             Fallible::Cast(_) => FailureKind::Conversion,
             Fallible::Function(_, kind) => kind,
         };
-        let (overflows, others): (Vec<_>, Vec<_>) =
-            failed.partition(|row| kind == FailureKind::DivisionByZero && !is_zero(&args[1], *row));
+        let (overflows, others): (Vec<_>, Vec<_>) = failed.partition(|row| {
+            kind == FailureKind::DivisionByZero && number(&args[1], *row) != Some(0.0)
+        });
         for (kind, rows) in [(FailureKind::Overflow, overflows), (kind, others)] {
             let (check, args) = (self.clone(), args.to_vec());
             let first = move |row| (check.example(&args, row), check.state(kind, &args, row));
@@ -137,7 +140,29 @@ impl Check {
             let arg = args.get(at)?;
             Some(arg.array().as_string_opt::<i32>()?.value(arg.index(row)))
         };
+        let number = |at: usize| number(args.get(at)?, row);
+        let has_null = |at: usize| {
+            let list = args[at].array().as_list::<i32>().values();
+            args[at].elements(row).unwrap_or_default().any(|element| list.is_null(element))
+        };
+        let is_container = || text(0).is_some_and(|json| json.trim_start().starts_with(['[', '{']));
+
         match function {
+            "log" if args.len() == 2 && number(0) == Some(1.0) => SqlState::DivisionByZero,
+            "pow" | "power"
+                if number(0).zip(number(1)).is_some_and(|(base, exponent)| {
+                    base > 0.0 || base < 0.0 && exponent.fract() == 0.0
+                }) =>
+            {
+                SqlState::NumericValueOutOfRange
+            }
+            "json_set" | "json_insert" | "json_remove_path" if has_null(1) => {
+                SqlState::NullValueNotAllowed
+            }
+            "json_set" | "json_remove_path" if is_container() => {
+                SqlState::InvalidTextRepresentation
+            }
+            "json_zip" if has_null(0) => SqlState::NullValueNotAllowed,
             "ln" | "log" | "log10" | "log2" => SqlState::InvalidArgumentForLogarithm,
             "sqrt" | "pow" | "power" => SqlState::InvalidArgumentForPowerFunction,
             "sin" | "cos" | "tan" | "cot" | "asin" | "acos" | "acosh" | "atanh" | "factorial" => {
@@ -188,8 +213,13 @@ pub fn invalid_text_state(type_name: &str, text: &str) -> SqlState {
         && text.chars().all(|c| c.is_ascii_digit() || "-/:.+ TZ".contains(c));
 
     match type_name.split([' ', '(', '[']).next().unwrap_or_default() {
-        "date" | "time" | "timestamp" | "timestamptz" if is_numeric_time => {
+        "date" | "time" | "timestamp" | "timestamptz"
+            if is_numeric_time || timestamp::has_only_large_numbers(text) =>
+        {
             SqlState::DatetimeFieldOverflow
+        }
+        "timestamp" | "timestamptz" if timestamp::has_only_unknown_zone(text) => {
+            SqlState::InvalidParameterValue
         }
         "interval" if crate::postgres::interval::has_only_large_numbers(text) => {
             SqlState::IntervalFieldOverflow
@@ -209,15 +239,18 @@ pub fn invalid_text_state(type_name: &str, text: &str) -> SqlState {
     }
 }
 
-fn is_zero(value: &Value, row: usize) -> bool {
+/// The value of a number. That of a decimal lacks its scale.
+fn number(value: &Value, row: usize) -> Option<f64> {
     let (array, i) = (value.array(), value.index(row));
-    array.as_primitive_opt::<Int64Type>().is_some_and(|a| a.value(i) == 0)
-        || array.as_primitive_opt::<Float64Type>().is_some_and(|a| a.value(i) == 0.0)
-        || array
-            .as_binary_opt::<i32>()
-            .and_then(|a| numeric::decode(a.value(i)))
-            .is_some_and(|d| d.units() == 0)
-        || array.as_primitive_opt::<Decimal128Type>().is_some_and(|a| a.value(i) == 0)
+    match array.data_type() {
+        DataType::Int64 => Some(array.as_primitive::<Int64Type>().value(i) as f64),
+        DataType::Float64 => Some(array.as_primitive::<Float64Type>().value(i)),
+        DataType::Decimal128(..) => Some(array.as_primitive::<Decimal128Type>().value(i) as f64),
+        _ => {
+            let exact = numeric::decode(array.as_binary_opt::<i32>()?.value(i))?;
+            Some(decimal::to_float(exact.units(), exact.scale()))
+        }
+    }
 }
 
 fn shown(value: &Value, ty: &Type, row: usize) -> String {

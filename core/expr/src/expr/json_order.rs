@@ -75,7 +75,7 @@ fn encode(column: &ArrayRef, with_value: bool) -> ArrayRef {
 }
 
 /// No key is a prefix of another, so keys can be concatenated.
-fn write_key(value: &str, key: &mut String) {
+pub(crate) fn write_key(value: &str, key: &mut String) {
     match value.as_bytes().first() {
         None | Some(b'n') => key.push('a'),
         Some(b'"') => write_string(&json::text(value).unwrap_or(value.into()), key),
@@ -107,7 +107,7 @@ fn write_key(value: &str, key: &mut String) {
     }
 }
 
-fn write_string(text: &str, key: &mut String) {
+pub(crate) fn write_string(text: &str, key: &mut String) {
     key.push('b');
     for (i, part) in text.split('\0').enumerate() {
         key.extend([if i == 0 { "" } else { "\0\x01" }, part]);

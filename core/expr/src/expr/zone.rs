@@ -3,12 +3,16 @@
 
 use crate::calendar::DAY_MS;
 use chrono::{DateTime, Offset, TimeZone};
-use chrono_tz::{Tz, TzOffset};
+use chrono_tz::{OffsetComponents, Tz, TzOffset};
 
 #[derive(Clone, Copy)]
 pub(crate) enum Zone {
-    Fixed { offset_ms: i64 },
+    Fixed {
+        offset_ms: i64,
+    },
     Named(Tz),
+    /// The standard time of a zone, also in its summer.
+    Standard(Tz),
 }
 
 impl Zone {
@@ -38,6 +42,7 @@ impl Zone {
         Some(match self {
             Zone::Fixed { offset_ms } => offset_ms,
             Zone::Named(tz) => i64::from(rule(tz, instant)?.fix().local_minus_utc()) * 1000,
+            Zone::Standard(tz) => rule(tz, instant)?.base_utc_offset().num_milliseconds(),
         })
     }
 
@@ -56,7 +61,7 @@ impl Zone {
     pub fn abbreviation(self, instant: i64) -> Option<String> {
         match self {
             Zone::Fixed { offset_ms } => (offset_ms == 0).then(|| "UTC".to_owned()),
-            Zone::Named(tz) => Some(rule(tz, instant)?.to_string()),
+            Zone::Named(tz) | Zone::Standard(tz) => Some(rule(tz, instant)?.to_string()),
         }
     }
 }

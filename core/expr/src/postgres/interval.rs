@@ -67,6 +67,13 @@ impl Interval {
         let (mut rest, sign) = text.strip_suffix(" ago").map_or((text, 1), |rest| (rest, -1));
         // The SQL standard applies a leading sign to all fields, and PostgreSQL only to the first.
         let mut sum = (!rest.is_empty()).then(Interval::default)?;
+        // A unit may be repeated only in ISO 8601.
+        let mut units = Vec::new();
+        let mut claim = |unit: &'static str| {
+            let is_new = spelled.is_some() || !units.contains(&unit);
+            units.push(unit);
+            is_new.then_some(unit)
+        };
 
         while !rest.is_empty() {
             let is_negative = rest.starts_with('-');
@@ -76,7 +83,19 @@ impl Interval {
             let before_clock = rest.split(' ').next().is_some_and(|next| next.contains(':'));
 
             let part = match (unit, amount.split_once('-')) {
-                ("", _) if amount.contains(':') => Interval::new(0, 0, parse_span(amount)?),
+                ("", _) if amount.contains(':') => {
+                    ["hour", "minute", "second"]
+                        .into_iter()
+                        .try_for_each(|unit| claim(unit).map(drop))?;
+                    // With a fraction, two fields are minutes and seconds.
+                    let lacks_hours = amount.contains('.') && amount.matches(':').count() == 1;
+                    let span = if lacks_hours {
+                        parse_span(&format!("0:{amount}"))
+                    } else {
+                        parse_span(amount)
+                    };
+                    Interval::new(0, 0, span?)
+                }
                 ("", Some((years, months))) => {
                     let months = timestamp::number(months).filter(|months| *months < 12)?;
                     let years = timestamp::number(years)?.checked_mul(12)?;
@@ -84,7 +103,7 @@ impl Interval {
                 }
                 ("", None) if before_clock => Interval::of_amount(amount, "day"),
                 ("", None) if rest.is_empty() => Interval::of_amount(amount, "second"),
-                _ => Interval::of_amount(amount, timestamp::unit(unit)?),
+                _ => Interval::of_amount(amount, claim(timestamp::unit(unit)?)?),
             };
             sum = sum.plus(part?, if is_negative { -sign } else { sign })?;
         }

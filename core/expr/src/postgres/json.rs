@@ -2,6 +2,7 @@
 
 use crate::Decimal;
 use crate::expr::json::{quote, text};
+use crate::expr::json_order;
 use std::cmp::Ordering;
 
 const DEPTH_MAX: usize = 128;
@@ -138,6 +139,33 @@ impl Json {
             out.push_str(&line(spaces));
         }
         out.push(brackets[1]);
+    }
+
+    /// A text that sorts as the value does: a longer array or object after a shorter one.
+    pub fn order_key(&self) -> String {
+        let mut key = String::new();
+        // PostgreSQL stores a scalar as an array of one element, which follows the empty array.
+        if !matches!(self, Json::Array(all) if all.is_empty()) {
+            self.write_order_key(&mut key);
+        }
+        key
+    }
+
+    fn write_order_key(&self, key: &mut String) {
+        match self {
+            Json::Array(all) => {
+                key.push_str(&format!("h{:010}", all.len()));
+                all.iter().for_each(|element| element.write_order_key(key));
+            }
+            Json::Object(all) => {
+                key.push_str(&format!("i{:010}", all.len()));
+                for (name, value) in all {
+                    json_order::write_string(name, key);
+                    value.write_order_key(key);
+                }
+            }
+            scalar => json_order::write_key(&scalar.to_json(Layout::Line), key),
+        }
     }
 
     /// The member or element that a step of a path names.

@@ -27,6 +27,12 @@ pub(super) fn parse(text: &str) -> Option<(i64, Option<Zone>)> {
     let mut fields = Fields::default();
     let mut rest = text;
     while !rest.is_empty() {
+        // In `10-11-Jan`, either number could be the day.
+        let is_joined = text[..text.len() - rest.len()].ends_with('-');
+        if is_joined && fields.year.and(fields.day).is_some() && fields.month.is_none() {
+            return None;
+        }
+
         rest = fields.take(rest)?.trim_start_matches([' ', '\t', ',']);
     }
 

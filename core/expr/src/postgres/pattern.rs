@@ -44,10 +44,15 @@ pub fn is_plain(pattern: &str) -> bool {
     regex::Regex::new(pattern).is_ok()
 }
 
+/// Whether a pattern seems to have a lazy quantifier.
+pub fn is_lazy(pattern: &str) -> bool {
+    ["*?", "+?", "??", "}?"].iter().any(|lazy| pattern.contains(lazy))
+}
+
 /// None if the pattern or a flag is invalid.
 pub fn translate(pattern: &str, flags: &str) -> Option<String> {
     let (mut case, mut lines, mut spaces, mut mark) = ("", "s", "", "");
-    let is_lazy = ["*?", "+?", "??", "}?"].iter().any(|lazy| pattern.contains(lazy));
+
     for flag in flags.chars() {
         match flag {
             'g' => {}
@@ -59,7 +64,7 @@ pub fn translate(pattern: &str, flags: &str) -> Option<String> {
             'p' => lines = "-s",
             'x' => spaces = "x",
             't' => spaces = "",
-            LONGEST_FLAG if pattern.contains('|') && !is_lazy => mark = LONGEST,
+            LONGEST_FLAG if pattern.contains('|') && !is_lazy(pattern) => mark = LONGEST,
             LONGEST_FLAG => {}
             _ => return None,
         }
@@ -134,6 +139,11 @@ pub fn of_similar(pattern: &str) -> Option<String> {
     let (mut out, mut chars, mut in_class) = ("^(?:".to_owned(), pattern.chars(), false);
     while let Some(c) = chars.next() {
         match c {
+            // It marks the part that `substring` would return.
+            '\\' if chars.as_str().starts_with('"') && !in_class => {
+                chars.next();
+                out.push_str(")(?:");
+            }
             '\\' => out.extend(['\\', chars.next()?]),
             '%' if !in_class => out.push_str(".*"),
             '_' if !in_class => out.push('.'),

@@ -102,8 +102,8 @@ pub fn parse_array(text: &str) -> Option<Vec<Option<String>>> {
         } else {
             let bare;
             (bare, rest) = rest.split_at(rest.find(',').unwrap_or(rest.len()));
-            let bare =
-                Some(bare.trim()).filter(|b| !b.is_empty() && !b.contains(['{', '"', '\\']))?;
+            let bare = Some(bare.trim())
+                .filter(|b| !b.is_empty() && !b.contains(['{', '}', '"', '\\']))?;
             elements.push((!bare.eq_ignore_ascii_case("null")).then(|| bare.to_owned()));
         }
         if !rest.is_empty() {

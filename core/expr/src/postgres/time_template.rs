@@ -208,6 +208,7 @@ impl Field<'_> {
 const READABLE: &[&str] = &[
     "YYYY", "YY", "MM", "MONTH", "MON", "DD", "DDD", "DAY", "DY", "HH24", "HH12", "HH", "MI", "SS",
     "MS", "US", "FF1", "FF2", "FF3", "FF4", "FF5", "FF6", "AM", "PM", "A.M.", "P.M.", "TZH", "TZM",
+    "IYYY", "IW", "ID", "J", "Q", "SSSS", "SSSSS",
 ];
 
 fn fields(template: &str) -> impl Iterator<Item = Field<'_>> {
@@ -276,6 +277,9 @@ struct Parsed {
     month: Option<i64>,
     day: Option<i64>,
     day_of_year: Option<i64>,
+    iso_year: Option<i64>,
+    iso_week: Option<i64>,
+    iso_day: Option<i64>,
     hour: i64,
     is_twelve_hour: bool,
     is_afternoon: bool,
@@ -301,6 +305,19 @@ impl Parsed {
         match name {
             "YYYY" => self.year = Some(digits(4)?.0),
             "YY" => self.year = Some((digits(2).filter(|n| n.1 <= 2)?.0 + 30) % 100 + 1970),
+            "IYYY" => self.iso_year = Some(digits(4)?.0),
+            "IW" => self.iso_week = Some(digits(2).filter(|n| (1..=53).contains(&n.0))?.0),
+            "ID" => self.iso_day = Some(digits(1).filter(|n| (1..=7).contains(&n.0))?.0),
+            "J" => {
+                let days = digits(7)?.0 - JULIAN_EPOCH;
+                let (year, month, day) = date_of(in_range(days.checked_mul(DAY)?)? / DAY);
+                (self.year, self.month, self.day) = (Some(year), Some(month), Some(day));
+            }
+            // PostgreSQL ignores a quarter.
+            "Q" => _ = digits(1)?,
+            "SSSS" | "SSSSS" => {
+                self.within_hour += digits(5).filter(|n| n.0 < DAY / SECOND)?.0 * SECOND
+            }
             "MM" => self.month = Some(digits(2)?.0),
             "DD" => self.day = Some(digits(2)?.0),
             "DDD" => self.day_of_year = Some(digits(3).filter(|n| (1..=366).contains(&n.0))?.0),
@@ -338,6 +355,14 @@ impl Parsed {
     }
 
     fn date(&self) -> Option<i64> {
+        if self.iso_year.or(self.iso_week).or(self.iso_day).is_some() {
+            // Week 1 has 4 January.
+            let fourth = midnight(self.iso_year?, 1, 4)? / DAY;
+            let days = (self.iso_week? - 1) * 7 + self.iso_day.unwrap_or(1) - 1;
+            let is_alone = self.year.or(self.month).or(self.day).or(self.day_of_year).is_none();
+            return in_range((fourth - weekday(fourth) + days) * DAY).filter(|_| is_alone);
+        }
+
         let Some(day_of_year) = self.day_of_year else {
             let [year, month, day] = [self.year, self.month, self.day].map(|n| n.unwrap_or(1));
             return midnight(year, month, day);

@@ -57,9 +57,16 @@ fn parse_numeric(text: &str) -> Option<(i64, Option<Zone>)> {
     })
 }
 
-/// Parses `2/29/2024`, `02-29-24` or `240229`, as PostgreSQL's casts do. A record cannot have
-/// these, since its producer may mean another order.
+/// Parses `2/29/2024`, `02-29-24`, `2 29 2024` or `240229`, as PostgreSQL's casts do. A record
+/// cannot have these, since its producer may mean another order.
 pub(crate) fn parse_month_first(text: &str) -> Option<(i64, Option<Zone>)> {
+    if let [a, b, c] = text.split_whitespace().take(4).collect::<Vec<_>>()[..]
+        && [a, b, c].into_iter().all(|field| number(field).is_some())
+    {
+        let joined = [a, b, c].join("-");
+        return parse_numeric(&joined).or_else(|| parse_month_first(&joined));
+    }
+
     parse_with(text.trim(), |fields| match fields {
         [Some(month), Some(day), Some(year), None] if month.len() <= 2 => {
             midnight(full_year(year)?, number(month)?, number(day)?)
@@ -70,6 +77,17 @@ pub(crate) fn parse_month_first(text: &str) -> Option<(i64, Option<Zone>)> {
         }
         _ => None,
     })
+}
+
+/// Whether the size of its numbers is all that keeps a text from being a time.
+pub(crate) fn has_only_large_numbers(text: &str) -> bool {
+    let small: String = text.chars().map(|c| if c.is_ascii_digit() { '1' } else { c }).collect();
+    parse(&small).or_else(|| parse_month_first(&small)).is_some()
+}
+
+/// Whether a text is a time, and then a name of the form `Area/City`.
+pub(crate) fn has_only_unknown_zone(text: &str) -> bool {
+    text.rsplit_once(' ').is_some_and(|(time, zone)| zone.contains('/') && parse(time).is_some())
 }
 
 /// Two digits stand for a year from 1970 to 2069.
@@ -229,8 +247,7 @@ pub fn unit(text: &str) -> Option<&'static str> {
         &["minute", "m", "min"], &["hour", "h", "hr"], &["day", "d"], &["week", "w"],
         &["month", "mon"], &["quarter", "qtr"], &["year", "y", "yr"], &["decade", "dec"],
         &["century", "c", "centuries"], &["millennium", "mil", "millennia"], &["epoch"], &["dow"],
-        &["isodow"], &["doy"], &["isoyear"], &["timezone"], &["timezone_hour"],
-        &["timezone_minute"],
+        &["isodow"], &["doy"], &["isoyear"], &["timezone"], &["timezone_hour", "timezone_h"], &["timezone_minute", "timezone_m"],
     ];
     let find = |word: &str| {
         UNITS.iter().find(|names| names.iter().any(|name| name.eq_ignore_ascii_case(word)))

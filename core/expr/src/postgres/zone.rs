@@ -3,7 +3,7 @@
 use super::timestamp::{DAY, SECOND};
 use crate::calendar::{date_of, days_of};
 use crate::expr::zone::Zone as Rules;
-use chrono_tz::TZ_VARIANTS;
+use chrono_tz::{TZ_VARIANTS, Tz};
 
 const HOUR_MS: f64 = 3_600_000.0;
 /// The zone database lists changes up to this year.
@@ -21,6 +21,15 @@ const ABBREVIATIONS: &[(&str, f64)] = &[
     ("PDT", -7.0), ("PST", -8.0), ("AKDT", -8.0), ("AKST", -9.0), ("HST", -10.0),
 ];
 
+/// The offset of these has changed, so it depends on the date.
+const STANDARD_TIMES: [(&str, Tz); 5] = [
+    ("ART", Tz::America__Argentina__Buenos_Aires),
+    ("MSK", Tz::Europe__Moscow),
+    ("SGT", Tz::Asia__Singapore),
+    ("VET", Tz::America__Caracas),
+    ("YEKT", Tz::Asia__Yekaterinburg),
+];
+
 #[derive(Clone, Copy)]
 pub struct Zone(Rules);
 
@@ -32,6 +41,9 @@ impl Zone {
     pub fn parse(text: &str) -> Option<Zone> {
         if let Some((_, hours)) = ABBREVIATIONS.iter().find(|a| a.0.eq_ignore_ascii_case(text)) {
             return Some(Zone(Rules::Fixed { offset_ms: (hours * HOUR_MS) as i64 }));
+        }
+        if let Some((_, zone)) = STANDARD_TIMES.iter().find(|a| a.0.eq_ignore_ascii_case(text)) {
+            return Some(Zone(Rules::Standard(*zone)));
         }
         if text.contains('/') {
             let any_case = || TZ_VARIANTS.into_iter().find(|z| z.name().eq_ignore_ascii_case(text));
@@ -74,11 +86,15 @@ impl Zone {
     }
 
     /// A local time that is repeated has the offset after the change, and a skipped one that
-    /// before.
+    /// before, except in a standard time.
     pub fn to_instant(self, local: i64) -> Option<i64> {
         let with_offset_at = |shift| local.checked_sub(self.offset(local.checked_add(shift)?)?);
         let after = with_offset_at(DAY)?;
-        if self.to_local(after) == Some(local) { Some(after) } else { with_offset_at(-DAY) }
+        if self.to_local(after) == Some(local) || matches!(self.0, Rules::Standard(_)) {
+            Some(after)
+        } else {
+            with_offset_at(-DAY)
+        }
     }
 
     pub(super) fn abbreviation(self, instant: i64) -> Option<String> {

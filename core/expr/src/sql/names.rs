@@ -4,7 +4,7 @@
 //! fields, and a query need not repeat it.
 
 use wellhead_base::error::Cause;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 
 /// The positions of the exact matches or, without one, of the case-insensitive matches.
 pub fn matching<'a>(name: &str, among: impl Iterator<Item = &'a str>) -> Vec<usize> {
@@ -23,10 +23,13 @@ pub fn find<'a>(name: &str, among: impl Iterator<Item = &'a str>) -> Option<usiz
 pub fn ordinal<T>(position: i64, items: &[T]) -> Result<&T> {
     let item = usize::try_from(position).ok().and_then(|p| items.get(p.checked_sub(1)?));
     item.ok_or_else(|| {
-        Error::invalid_arg(format!(
-            "GROUP BY {position} is not a position in the select list, which has {} column(s)",
-            items.len()
-        ))
+        Error::sql(
+            SqlState::InvalidColumnReference,
+            format!(
+                "GROUP BY {position} is not a position in the select list, which has {} column(s)",
+                items.len()
+            ),
+        )
         .with_cause(Cause::InvalidGroupKey)
     })
 }

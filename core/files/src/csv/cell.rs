@@ -47,7 +47,7 @@ impl CellParser {
             Type::Bool => CellParser::Bool,
             Type::Int => CellParser::Int(m.decimal, declared),
             Type::Float => CellParser::Float(m.decimal, declared),
-            Type::Decimal { .. } => CellParser::Exact(m.decimal),
+            Type::Decimal { .. } | Type::Numeric => CellParser::Exact(m.decimal),
             Type::Timestamp => CellParser::Time(m.order, unit),
             Type::String => CellParser::Text,
             Type::Json => CellParser::Json,

@@ -190,12 +190,14 @@ fn apply_declared_types(
             (Some(Ambiguity::Year(d)), Type::Timestamp, _) => {
                 Some(format!("\"{d}\" may begin or end with the year: set the order (dates)"))
             }
-            (Some(Ambiguity::Number(n)), Type::Int | Type::Float | Type::Decimal { .. }, _) => {
-                Some(format!(
-                    "\"{n}\" may have a decimal or a thousands separator: set the decimal \
+            (
+                Some(Ambiguity::Number(n)),
+                Type::Int | Type::Float | Type::Decimal { .. } | Type::Numeric,
+                _,
+            ) => Some(format!(
+                "\"{n}\" may have a decimal or a thousands separator: set the decimal \
                      separator (decimal)"
-                ))
-            }
+            )),
             _ => None,
         };
         if let Some(why) = open {

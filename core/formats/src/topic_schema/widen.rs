@@ -10,7 +10,9 @@ const FLOAT_DIGITS: u8 = 15;
 
 /// The type that reads the JSON values of both types.
 pub fn common_type(a: &SqlType, b: &SqlType) -> SqlType {
-    use SqlType::{Date, Decimal, Float, Int, Json, List, Map, Null, String, Struct, Timestamp};
+    use SqlType::{
+        Date, Decimal, Float, Int, Json, List, Map, Null, Numeric, String, Struct, Timestamp,
+    };
     let is_text = |ty: &SqlType| {
         matches!(ty, Date | Timestamp | String | SqlType::Time | SqlType::Interval | SqlType::Bytes)
     };
@@ -18,6 +20,9 @@ pub fn common_type(a: &SqlType, b: &SqlType) -> SqlType {
         _ if a == b => a.clone(),
         (Null, other) | (other, Null) => other.clone(),
         (Int | Float, Int | Float) => Float,
+        (Numeric, Int | Float | Decimal { .. }) | (Int | Float | Decimal { .. }, Numeric) => {
+            Numeric
+        }
         (Decimal { precision, .. }, Float) | (Float, Decimal { precision, .. })
             if *precision <= FLOAT_DIGITS =>
         {

@@ -16,7 +16,7 @@ pub enum Typing {
     #[default]
     Release5,
     /// It was edited since. Its timestamps are still text, and so are the intervals and the JSON in
-    /// its keys, so that its state or its files continue.
+    /// its keys, so that its state or its files continue. Its variances and roots are floats.
     TextTimes,
     Current,
 }

@@ -379,11 +379,6 @@ impl Compiler<'_> {
         self.stored_job(object).is_some_and(|job| job.typing != Typing::Current)
     }
 
-    fn may_group_by_text(&self, object: &Object) -> bool {
-        let mut columns = object.uses.iter().flat_map(|name| self.catalog.columns(name)).flatten();
-        columns.any(|(_, ty)| ty.is_json() || ty == SqlType::PgInterval)
-    }
-
     /// The stored query whose statement this object repeats.
     fn repeated(&self, new: &Object) -> Option<&Job> {
         let old = self.session.catalog.get(new.id)?;
@@ -393,14 +388,12 @@ impl Compiler<'_> {
 
     fn query(&self, object: &Object, plan: &Plan, memory: Option<String>) -> Result<Job> {
         let mut stored = self.stored(plan);
-        let mut typing = Typing::Current;
-        if self.keeps_text_times(object)
+        let typing =
+            if self.keeps_text_times(object) { Typing::TextTimes } else { Typing::Current };
+        if typing == Typing::TextTimes
             && let Some(text) = with_text_times(&stored)
         {
             stored = self.stored(&load_plan(self.session.node, self.session.caller, &text)?);
-            typing = Typing::TextTimes;
-        } else if self.keeps_text_times(object) && self.may_group_by_text(object) {
-            typing = Typing::TextTimes;
         }
 
         let checked = load_plan(self.session.node, self.session.caller, &stored)?.check()?;

@@ -4,7 +4,7 @@
 use super::rows::clause;
 use super::scalar::order_by;
 use super::value::{Definition, Value, list};
-use super::{Translator, fold};
+use super::{Translator, fold, numeric_sum};
 use crate::function::Kernel;
 use arrow_schema::DataType;
 use wellhead_base::{Error, Result};
@@ -106,7 +106,8 @@ impl Translator<'_> {
                 DataType::Dictionary(_, values) => of(name, &value.cast(values)),
                 _ => of(name, value),
             },
-            "sum" | "mean" if !matches!(result, Type::Float | Type::Numeric) => {
+            "sum" if *result == Type::Numeric => return self.numeric_sum(value, &clauses, calls),
+            "sum" | "mean" if *result != Type::Float => {
                 let value = self.physical(value, &(&input).into())?;
                 return self.exact_sum(&value, name == "mean", result, &clauses, calls);
             }
@@ -206,6 +207,21 @@ impl Translator<'_> {
         self.apply(fold::narrowed(result, is_mean), &parts)
     }
 
+    /// The whole parts and the fractions are added apart, since no type holds both.
+    fn numeric_sum(
+        &mut self,
+        value: &Value,
+        clauses: &Clauses,
+        calls: &mut Calls,
+    ) -> Result<Value> {
+        let mut totals = Vec::new();
+        for (part, function, ty) in numeric_sum::parts() {
+            let part = self.apply(part, std::slice::from_ref(value))?;
+            totals.push(self.add_call(calls, &clauses.call(function, &part.sql, ty)));
+        }
+        self.apply(numeric_sum::of_totals(), &totals)
+    }
+
     fn fold_frames(
         &mut self,
         call: &AggregateCall,
@@ -252,7 +268,7 @@ fn is_native(call: &AggregateCall, result: &Type) -> bool {
             false
         }
         "median" => *result == Type::Float,
-        "sum" => *result != Type::Numeric,
+
         _ => call.limit.is_none(),
     }
 }

@@ -4,7 +4,7 @@ use super::rows::{Block, Rows};
 use super::value::{Value, balanced};
 use super::{Translator, pushdown};
 use arrow_schema::DataType;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::{Expr, call, lit};
 use wellhead_expr::headers;
 use wellhead_sql::SqlType;
@@ -122,7 +122,8 @@ impl Translator<'_> {
     fn lateral_unnest(&mut self, rows: &mut Rows, join: &Join) -> Result<()> {
         let is_outer = join.kind == JoinKind::Left && join.on.iter().all(|e| *e == lit(true));
         if join.kind != JoinKind::Inner && !is_outer {
-            return Err(Error::invalid_arg(
+            return Err(Error::sql(
+                SqlState::InvalidColumnReference,
                 "UNNEST of a column needs CROSS JOIN, JOIN or LEFT JOIN",
             ));
         }

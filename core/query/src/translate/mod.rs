@@ -16,6 +16,7 @@ mod condition;
 mod fold;
 mod from;
 mod group;
+mod numeric_sum;
 mod over;
 mod pushdown;
 mod result;

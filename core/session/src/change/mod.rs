@@ -161,6 +161,15 @@ impl<'a> Execution<'a> {
             NewRows::Values(rows) => {
                 evaluator.of_values(names, rows, std::slice::from_ref(&self.change.text.parameters))
             }
+            NewRows::Query(query) if query.copies_text_file() => {
+                // The second query repeats the warnings of the first.
+                let warnings = self.warnings.len();
+                let inferred = self.query(&query.without_rows()?)?;
+                self.warnings.truncate(warnings);
+
+                let query = query.with_file_types(&evaluator.file_types(names, &inferred)?)?;
+                evaluator.of_query(names, &self.query(&query)?)
+            }
             NewRows::Query(query) => evaluator.of_query(names, &self.query(query)?),
         }
     }

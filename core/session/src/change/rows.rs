@@ -4,6 +4,7 @@ use super::columns::Columns;
 use super::table::Table;
 use crate::connection::in_row;
 use crate::sink::Output;
+use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, Float64Array, Int64Array, StringArray, new_empty_array};
 use arrow_select::concat::concat;
 use sqlparser::ast::{self, SelectItem};
@@ -13,7 +14,7 @@ use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::chunk::{Chunk, kernel};
 use wellhead_expr::expr::{Expr, PROCTIME, Scalar};
 use wellhead_expr::logical::SqlType;
-use wellhead_expr::{Field, Schema};
+use wellhead_expr::{Field, Schema, Type};
 use wellhead_sql::plan::{arguments, rewrite};
 use wellhead_sql::syntax::{Annotations, Change, OnConflict, Value};
 use wellhead_sql::typing::{self, Typed};
@@ -82,7 +83,21 @@ impl<'a> Evaluator<'a> {
     }
 
     fn compute(&self, input: &Columns, (column, e): &Assignment) -> Result<ArrayRef> {
-        input.evaluate(e).map_err(|e| self.in_column(*column, &e))
+        let values = input.evaluate(e).map_err(|e| self.in_column(*column, &e))?;
+
+        // PostgreSQL's clients would end the text there.
+        let has_nul = |text: &str| text.contains('\0');
+        if self.table.columns[*column].1 == SqlType::String
+            && values
+                .as_string_opt::<i32>()
+                .is_some_and(|texts| texts.iter().flatten().any(has_nul))
+        {
+            let why = "a text cannot have the character NUL: remove it, or use bytea";
+            return Err(
+                self.in_column(*column, &Error::sql(SqlState::CharacterNotInRepertoire, why))
+            );
+        }
+        Ok(values)
     }
 
     /// The columns that `count` values go to.
@@ -128,6 +143,27 @@ impl<'a> Evaluator<'a> {
                     .and_then(|e| self.compute(found, &(column, e))),
             )
         })
+    }
+
+    /// The columns of a file whose inferred type would change their values on the way into the
+    /// table, each with the type that keeps them.
+    pub fn file_types(
+        &self,
+        names: Option<&[String]>,
+        inferred: &Columns,
+    ) -> Result<Vec<(String, Type)>> {
+        use SqlType::{Bool, Date, Decimal, Float, Int, Numeric, Timestamp};
+
+        let targets = self.targets(names, inferred.names.len())?;
+        let exact = |((name, own), column): ((String, SqlType), usize)| match (
+            own,
+            &self.table.columns[column].1,
+        ) {
+            (Bool | Int | Float | Date | Timestamp, SqlType::String) => Some((name, Type::String)),
+            (Float, Decimal { .. } | Numeric) => Some((name, Type::Numeric)),
+            _ => None,
+        };
+        Ok(inferred.names.iter().cloned().zip(targets).filter_map(exact).collect())
     }
 
     /// The rows for each set of values.

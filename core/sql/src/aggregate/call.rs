@@ -93,10 +93,12 @@ impl AggregateCall {
 
     pub fn check_arguments(&self) -> Result<()> {
         let (name, counts) = (self.function.as_str(), arity(&self.function));
+        if !counts.contains(&self.args.len()) {
+            let why = format!("{name} takes {} argument(s), not {}", counts.end(), self.args.len());
+            return Err(Error::sql(SqlState::UndefinedFunction, why));
+        }
+
         let why = match self.args.get(1) {
-            _ if !counts.contains(&self.args.len()) => {
-                format!("{name} takes {} argument(s), not {}", counts.end(), self.args.len())
-            }
             Some(q) if is_percentile(name) && fraction(q).is_none() => {
                 format!("the fraction of {name}() must be a constant from 0 to 1")
             }
@@ -107,7 +109,7 @@ impl AggregateCall {
             }
             _ => return Ok(()),
         };
-        Err(Error::sql(SqlState::UndefinedFunction, why))
+        Err(Error::sql(SqlState::FeatureNotSupported, why))
     }
 
     /// The call as the streams engine takes it, which may have scalar calls around it.

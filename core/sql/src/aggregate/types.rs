@@ -1,7 +1,7 @@
 //! The physical result types of aggregates.
 
 use super::{COVARIANCE, family};
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Type;
 use wellhead_expr::decimal::DIGITS_MAX;
 use wellhead_expr::expr::json_order;
@@ -11,10 +11,14 @@ use wellhead_expr::expr::json_order;
 pub fn result_type(function: &str, argument: &Type, digits: Option<u8>) -> Result<Type> {
     let read_as = json_order::argument_type(function).filter(|_| *argument == Type::Json);
     let argument = read_as.unwrap_or_else(|| argument.clone());
-    let refuse = |why: String| Err(Error::invalid_arg(format!("{function}() {why}")));
+    let refuse =
+        |why: String| Err(Error::sql(SqlState::UndefinedFunction, format!("{function}() {why}")));
     Ok(match (family(function).trim_end_matches("_distinct"), argument) {
         ("count", _) => Type::Int,
-        ("min" | "max", t) if t.is_nested() => return refuse(format!("cannot order {t}")),
+        ("min" | "max", t) if t.is_nested() => {
+            let why = format!("{function}() cannot order {t}: use ORDER BY with LIMIT 1");
+            return Err(Error::sql(SqlState::FeatureNotSupported, why));
+        }
         ("min" | "max" | "first" | "last" | "mode" | "single_value" | "reduce", t)
         | ("bool_and" | "bool_or", t @ Type::Bool)
         | ("bit_and" | "bit_or" | "bit_xor", t @ Type::Int)

@@ -54,9 +54,17 @@ impl Binder<'_> {
                     self.window_call(&name, f, over, position)
                 }
                 None if aggregate::is_known(&name) => self.aggregate(&name, f, position),
-                _ => Err(self
-                    .syntax_error(e, &no_function(&name))
-                    .with_cause(Cause::UnknownFunction)),
+                _ => {
+                    let missing = self
+                        .syntax_error(e, &no_function(&name, f))
+                        .with_cause(Cause::UnknownFunction);
+                    let exists = alternative(&name).is_some() || !f.within_group.is_empty();
+                    Err(if exists {
+                        missing.with_state(SqlState::FeatureNotSupported)
+                    } else {
+                        missing
+                    })
+                }
             };
         }
         self.check(clauses::scalar_function(f), position)?;
@@ -98,6 +106,7 @@ impl Binder<'_> {
         }
         if let Some(pg) = self.postgres() {
             let before: usize = args.iter().map(size).sum();
+            let args = if self.has_own_scales() { pg.with_own_scales(name, args)? } else { args };
             let value = pg.call(name, args)?;
             return self
                 .count_nodes(size(&value).saturating_sub(before))
@@ -190,7 +199,9 @@ impl Binder<'_> {
         let text = self.columns.named(&call(&bound.function, bound.args.clone())).to_string();
 
         let read = bound.expressions_mut().into_iter().flat_map(|e| ColumnId::all_in(e)).max();
-        if read.is_some_and(|id| id.0 < self.block().first_id) {
+        // Without FROM, it can read an outer column only through a subquery.
+        let has_no_rows = self.blocks.len() > 1 && self.block().select.from.is_none();
+        if read.is_some_and(|id| has_no_rows || id.0 < self.block().first_id) {
             return Err(Error::sql(
                 SqlState::FeatureNotSupported,
                 format!(
@@ -280,10 +291,12 @@ impl Binder<'_> {
         if let Some(filter) = &mut bound.filter {
             *filter = typing::condition(typed(filter))?.expr;
         }
-        bound
-            .order_by
-            .iter_mut()
-            .for_each(|key| key.expr = typing::sort_key(typed(&key.expr)).expr);
+        for key in &mut bound.order_by {
+            // With DISTINCT, the engines sort only by the value itself.
+            let value = typed(&key.expr);
+            key.expr =
+                if bound.distinct { typing::sort_key(value) } else { self.sort_key(value) }.expr;
+        }
 
         let mut value = bound.args.first().map(typed);
         if bound.distinct || bound.function == "count_distinct" {
@@ -299,6 +312,14 @@ impl Binder<'_> {
         }
         let is_sum = bound.function.trim_end_matches("_distinct") == "sum";
         match value {
+            Some(value)
+                if value.ty == SqlType::Bytes
+                    && bound.function == "string_agg"
+                    && self.postgres().is_some() =>
+            {
+                let why = "string_agg of bytea is not supported: aggregate encode(value, 'hex')";
+                Err(Error::sql(SqlState::FeatureNotSupported, why))
+            }
             Some(value) if is_sum && value.ty == SqlType::Int && self.postgres().is_some() => {
                 let is_wide =
                     bound.function == "sum" && f.over.is_none() && !self.catalog.has_int_sums();
@@ -363,7 +384,33 @@ pub(super) fn lambda(parameters: &[String], body: Typed) -> Typed {
     Typed::new(call(LAMBDA, head.chain([body.expr])), body.ty)
 }
 
-fn no_function(name: &str) -> String {
+/// What to use instead of a function of PostgreSQL that we lack.
+pub(super) fn alternative(name: &str) -> Option<&'static str> {
+    let has = |part: &str| name.contains(part);
+    Some(match name {
+        _ if has("tsvector") || has("tsquery") || name.starts_with("ts_") => "use LIKE or ~",
+        _ if has("jsonb_path_") => "use ->, #> and jsonb_array_elements",
+        _ if has("_populate_record") => "use jsonb_to_record or jsonb_to_recordset",
+        "nextval" | "currval" | "setval" | "lastval" => {
+            "use gen_random_uuid(), or your own numbers"
+        }
+        "clock_timestamp" | "timeofday" => "use now(), which is the start of the statement",
+        "jsonb_set_lax" => "use jsonb_set with coalesce(value, 'null')",
+        "array_dims" | "array_ndims" => "use cardinality",
+        "trim_array" => "use a slice, as in a[1:3]",
+        "get_bit" | "set_bit" => "use get_byte and set_byte",
+        "unistr" => "write U&'...', or use chr",
+        _ => return None,
+    })
+}
+
+fn no_function(name: &str, call: &ast::Function) -> String {
+    if let Some(instead) = alternative(name) {
+        return format!("{name} is not supported: {instead}");
+    }
+    if super::over::is_window(name) && !call.within_group.is_empty() {
+        return format!("{name} with WITHIN GROUP is not supported: use count with FILTER");
+    }
     if let Some(instead) = functions::deterministic_alternative(name) {
         return format!(
             "{name} is only supported in one-off queries, because reprocessing a row would give a \

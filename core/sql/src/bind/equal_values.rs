@@ -3,7 +3,7 @@
 
 use super::Binder;
 use crate::plan::{Aggregate, AggregateCall, ColumnId, Distinct, GroupBy, Item, Naming, Select};
-use crate::typing::{Typed, postgres};
+use crate::typing::{self, Typed, postgres};
 use wellhead_expr::expr::Expr;
 
 impl Binder<'_> {
@@ -15,6 +15,14 @@ impl Binder<'_> {
     /// The same value for all that equal this one.
     pub fn canonical(&self, value: Typed) -> Typed {
         if self.groups_by_value() { postgres::canonical(&value).unwrap_or(value) } else { value }
+    }
+
+    /// A value that the engines sort as SQL sorts this one.
+    pub fn sort_key(&self, value: Typed) -> Typed {
+        if self.groups_by_value() && value.ty.is_json() {
+            return postgres::json_order(value);
+        }
+        typing::sort_key(value)
     }
 
     fn value_of(&self, id: ColumnId, e: &Expr) -> Typed {

@@ -205,6 +205,10 @@ impl Binder<'_> {
         position: Position,
     ) -> Result<Input> {
         let function = name.to_string().to_ascii_lowercase();
+        if let Some(instead) = super::calls::alternative(&function) {
+            let why = format!("{name} is not supported: {instead}");
+            return Err(Error::sql(SqlState::FeatureNotSupported, why));
+        }
         if !["range", "generate_series"].contains(&function.as_str()) {
             return Err(Error::sql(
                 SqlState::UndefinedFunction,

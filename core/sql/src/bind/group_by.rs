@@ -174,10 +174,13 @@ impl Binder<'_> {
             None => self.expr(e)?,
         };
         if let Some(id) = self.block().call_in(&value.expr) {
-            return Err(Error::invalid_arg(format!(
-                "GROUP BY {e} refers to the aggregate {}, which cannot be grouped by",
-                self.columns[id].name
-            ))
+            return Err(Error::sql(
+                SqlState::GroupingError,
+                format!(
+                    "GROUP BY {e} refers to the aggregate {}, which cannot be grouped by",
+                    self.columns[id].name
+                ),
+            )
             .with_cause(Cause::InvalidGroupKey));
         }
         Ok(self.add_key(value, element))

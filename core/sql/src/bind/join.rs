@@ -324,13 +324,19 @@ impl Binder<'_> {
         let is_continuous = self.mode == Mode::Continuous;
         let lists_once = is_using || is_continuous;
         // The columns of USING come first.
-        let leads = is_using && self.postgres().is_some();
+        let pg = self.postgres().filter(|_| is_using);
+        let leads = pg.is_some();
         let (inputs, mut merged) = (&mut self.block().inputs, Vec::new());
         for pair @ [left, _] in pairs {
             let pads_left = matches!(kind, JoinKind::Right | JoinKind::Full);
             let is_merged = pads_left || leads;
             if is_merged {
-                let [a, b] = pair.map(|at| inputs[at].value.clone());
+                let [mut a, b] = pair.map(|at| inputs[at].value.clone());
+                if let Some(pg) =
+                    pg.filter(|_| !pads_left && a.ty.is_integer() && b.ty.is_integer())
+                {
+                    a.ty = pg.common_type(&[a.clone(), b.clone()])?;
+                }
                 // The null tells it from a written coalesce(), for which released plans differ.
                 let null = typing::literal(Scalar::Null);
                 let value = if pads_left { typing::call("coalesce", vec![a, b, null])? } else { a };

@@ -2,18 +2,16 @@
 
 use super::Binder;
 use super::scope::{self, Clause};
-use crate::SqlType;
 use crate::plan::{ColumnId, Distinct, Item, Naming, Query, SortKey, rewrite};
 use crate::syntax::{error, integer, sort_key};
-use crate::typing::{self, Typed};
+use crate::typing::Typed;
+use crate::{Position, SqlType};
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type};
 use sqlparser::ast::{self, LimitClause, OrderByKind};
 use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::Schema;
 use wellhead_expr::expr::{Bound, lit};
-
-const TIES: &str = "WITH TIES and PERCENT are not supported: use QUALIFY rank() OVER (...) <= n";
 
 impl Binder<'_> {
     pub fn order_by(&mut self, order: Option<&ast::OrderBy>) -> Result<Vec<SortKey>> {
@@ -43,7 +41,7 @@ impl Binder<'_> {
     /// The item that has the value of a key of ORDER BY or DISTINCT ON. It is added if necessary.
     pub fn sort_item(&mut self, e: &ast::Expr) -> Result<ColumnId> {
         let value = self.sort_value(e).map_err(|x| self.position(e).annotate(&x))?;
-        let Typed { expr, ty, .. } = typing::sort_key(value);
+        let Typed { expr, ty, .. } = self.sort_key(value);
         let select = &self.block().select;
         if let Some(item) = select.items.iter().find(|item| item.expr == expr) {
             return Ok(item.id);
@@ -97,7 +95,7 @@ impl Binder<'_> {
     pub fn top(&mut self, top: &ast::Top, query: &mut Query) -> Result<()> {
         query.limit_position = self.text.keyword(&["TOP"], query.position);
         query.limit = match &top.quantity {
-            _ if top.with_ties || top.percent => return Err(error(query.limit_position, TIES)),
+            _ if top.with_ties || top.percent => return Err(no_ties(query.limit_position)),
             Some(ast::TopQuantity::Constant(n)) => Some(*n),
             Some(ast::TopQuantity::Expr(e)) => self.row_count("TOP", e)?,
             None => None,
@@ -124,7 +122,7 @@ impl Binder<'_> {
         limits.extend(limit.map(|e| self.row_count("LIMIT", e)).transpose()?);
         if let Some(fetch) = &written.fetch {
             if fetch.with_ties || fetch.percent {
-                return Err(error(query.limit_position, TIES));
+                return Err(no_ties(query.limit_position));
             }
             limits
                 .push(fetch.quantity.as_ref().map_or(Ok(Some(1)), |e| self.row_count("FETCH", e))?);
@@ -132,10 +130,8 @@ impl Binder<'_> {
         let mut limits = limits.into_iter().flatten();
         query.limit = limits.next();
         if limits.next().is_some() {
-            return Err(error(
-                query.limit_position,
-                "a query can have only one LIMIT, FETCH or TOP",
-            ));
+            let why = "a query can have only one LIMIT, FETCH or TOP";
+            return Err(error(query.limit_position, why).with_state(SqlState::SyntaxError));
         }
         query.offset = offset.map_or(Ok(None), |e| self.row_count("OFFSET", e))?.unwrap_or(0);
         Ok(())
@@ -145,10 +141,16 @@ impl Binder<'_> {
     fn row_count(&mut self, clause: &str, e: &ast::Expr) -> Result<Option<u64>> {
         self.expect_parameter(e, SqlType::Int);
         let mut count = None;
+        let mut state = SqlState::FeatureNotSupported;
         let bound = self.in_block(&mut |binder| {
             binder.block().clause = Clause::Constant;
             let value = binder.expr(e)?;
             let number = constant_int(&value).and_then(|n| u64::try_from(n).ok());
+            state = match clause {
+                _ if !value.ty.is_integer() => SqlState::DatatypeMismatch,
+                "OFFSET" => SqlState::InvalidRowCountInResultOffsetClause,
+                _ => SqlState::InvalidRowCountInLimitClause,
+            };
             let is_null = value.ty == SqlType::Null
                 || binder.parameters.is_some()
                 || binder.postgres().is_some() && is_constant_null(&value);
@@ -157,9 +159,16 @@ impl Binder<'_> {
         });
         count.ok_or_else(|| match (bound, e) {
             (Err(placeholder), ast::Expr::Value(_)) => placeholder,
-            _ => error(self.position(e), &format!("{clause} takes a whole number")),
+            _ => {
+                error(self.position(e), &format!("{clause} takes a whole number")).with_state(state)
+            }
         })
     }
+}
+
+fn no_ties(at: Position) -> Error {
+    let why = "WITH TIES and PERCENT are not supported: use QUALIFY rank() OVER (...) <= n";
+    error(at, why).with_state(SqlState::FeatureNotSupported)
 }
 
 /// The value of a constant integer, or the milliseconds of a constant duration.

@@ -98,7 +98,8 @@ impl Binder<'_> {
         let partition_by = partition_by.collect::<Result<_>>()?;
         let (mut order_by, mut key_types) = (Vec::new(), Vec::new());
         for key in &spec.order_by {
-            let mut value = typing::sort_key(self.expr(&key.expr)?);
+            let value = self.expr(&key.expr)?;
+            let mut value = self.sort_key(value);
             if matches!(value.ty, SqlType::PgTimestamp | SqlType::PgTimestampTz) {
                 value.expr = postgres::micros(value.clone());
             }
@@ -116,7 +117,9 @@ impl Binder<'_> {
         let Some(pg) = self.postgres() else { return Ok(value) };
         match (keys, &value.ty) {
             (_, SqlType::String) => value = pg.convert(value, &SqlType::PgInterval)?,
-            (_, SqlType::Decimal { .. }) => return pg.convert(value, &SqlType::Float),
+            (_, SqlType::Decimal { .. } | SqlType::Numeric) => {
+                return pg.convert(value, &SqlType::Float);
+            }
             _ => {}
         }
 
@@ -163,8 +166,14 @@ impl Binder<'_> {
             } else {
                 &[SqlType::Int][..keys.len().min(1)]
             };
-            let mut offset =
-                |e| frame_offset(self.frame_value(e, keys)?, units, keys).map_err(invalid);
+            let mut offset = |e| {
+                let value = self.frame_value(e, keys)?;
+                let state = match constant_int(&value) {
+                    Some(..0) => SqlState::InvalidPrecedingOrFollowingSize,
+                    _ => SqlState::WindowingError,
+                };
+                frame_offset(value, units, keys).map_err(|why| invalid(why).with_state(state))
+            };
             Ok(match bound {
                 Preceding(Some(e)) => FrameBound::Preceding(offset(e)?),
                 Following(Some(e)) => FrameBound::Following(offset(e)?),
@@ -185,8 +194,17 @@ fn window_function(
     args: &[Typed],
     ignore_nulls: bool,
 ) -> Result<(WindowFunction, SqlType)> {
-    let takes =
-        |what: &str| Error::sql(SqlState::UndefinedFunction, format!("{name} takes {what}"));
+    let takes = |what: &str| {
+        let state = match (name, args.last().and_then(constant_int), args.len()) {
+            ("ntile", Some(_), 1) => SqlState::InvalidArgumentForNtileFunction,
+            ("nth_value", Some(_), 2) => SqlState::InvalidArgumentForNthValueFunction,
+            ("ntile", _, 1) | ("nth_value", _, 2) | ("lag" | "lead", _, 2 | 3) => {
+                SqlState::FeatureNotSupported
+            }
+            _ => SqlState::UndefinedFunction,
+        };
+        Error::sql(state, format!("{name} takes {what}"))
+    };
     Ok(match (name, args) {
         ("lag" | "lead", _) => lag(binder, args, name == "lead", ignore_nulls)?
             .ok_or_else(|| takes("a value, then optionally a constant offset and a default"))?,
@@ -210,7 +228,8 @@ fn window_function(
 }
 
 fn no_fixed_length() -> Error {
-    Error::invalid_arg(
+    Error::sql(
+        SqlState::FeatureNotSupported,
         "this offset needs a fixed length: use no months, and outside of UTC no days",
     )
 }
@@ -279,7 +298,13 @@ fn ignores_nulls(f: &ast::Function) -> Result<bool> {
 
 /// A window may refer only to earlier ones, so there are no cycles.
 fn find_window(name: &ast::Ident, named: &[NamedWindowDefinition]) -> Result<WindowSpec> {
-    let at = named.iter().position(|window| window.0.value.eq_ignore_ascii_case(&name.value));
+    let is_wanted =
+        |window: &NamedWindowDefinition| window.0.value.eq_ignore_ascii_case(&name.value);
+    if named.iter().filter(|window| is_wanted(window)).count() > 1 {
+        return Err(Error::sql(SqlState::WindowingError, format!("two windows are called {name}")));
+    }
+
+    let at = named.iter().position(is_wanted);
     let at = at.filter(|at| *at < DEPTH_MAX).ok_or_else(|| {
         Error::sql(
             SqlState::UndefinedObject,

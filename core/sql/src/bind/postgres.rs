@@ -6,7 +6,7 @@ use super::parameters::placeholder;
 use super::{Binder, Mode};
 use crate::syntax::{dotted, name_parts, unnested};
 use crate::system::types::SystemType;
-use crate::typing::postgres::{self, Target};
+use crate::typing::postgres::{self, Modifier, Target};
 use crate::typing::{self, Typed};
 use crate::{Postgres, SqlType};
 use sqlparser::ast::{self, AccessExpr, BinaryOperator as B, Expr as E, Subscript, UnaryOperator};
@@ -16,6 +16,12 @@ use wellhead_expr::expr::{Expr, Scalar};
 impl<'a> Binder<'a> {
     pub fn postgres(&self) -> Option<&'a Postgres> {
         self.text.postgres.as_ref()
+    }
+
+    /// Whether a computed `numeric` may have a scale in each value. The builders and the formats
+    /// with a schema have none such, and a query of release 0.5.0 keeps its types.
+    pub fn has_own_scales(&self) -> bool {
+        self.groups_by_value() && !self.catalog.has_int_sums()
     }
 
     /// None leaves the expression to the rules that a classic view has too.
@@ -159,7 +165,7 @@ impl<'a> Binder<'a> {
     }
 
     /// A literal that is cast to text must not be read as an array or JSON, as a bare one is.
-    fn concatenated(&mut self, operand: &E) -> Result<Typed> {
+    pub fn concatenated(&mut self, operand: &E) -> Result<Typed> {
         let value = self.expr(operand)?;
         let is_typed = matches!(unnested(operand), E::Cast { .. })
             && matches!(value.expr, Expr::Lit(Scalar::String(_)))
@@ -174,16 +180,16 @@ impl<'a> Binder<'a> {
             (Expr::Lit(Scalar::String(text)), SqlType::String) => Some(text.trim().to_owned()),
             _ => None,
         };
-        let has_precision =
-            written.leading_precision.or(written.fractional_seconds_precision).is_some();
-        let is_plain = written.last_field.is_none() && !has_precision;
+        let last = written.last_field.as_ref().or(written.leading_field.as_ref());
+        let precision = written.fractional_seconds_precision.or(written.leading_precision);
+        let is_plain = written.last_field.is_none() && precision.is_none();
         let refusal = || {
             let why = "write the units in the text, as in INTERVAL '1 day 02:30'";
             Error::sql(SqlState::FeatureNotSupported, why)
         };
 
         match (text, &written.leading_field) {
-            _ if has_precision => Err(refusal()),
+            _ if precision.is_some() && last != Some(&ast::DateTimeField::Second) => Err(refusal()),
             (Some(text), None) => parse(text),
             (None, None) if placeholder(&written.value).is_some() => {
                 pg.convert(value, &SqlType::PgInterval)
@@ -192,11 +198,16 @@ impl<'a> Binder<'a> {
                 parse(format!("{text} {unit}"))
             }
             (Some(text), Some(first)) => {
-                let last = written.last_field.as_ref().unwrap_or(first);
+                let last = last.unwrap_or(first);
                 let value = parse(with_last_unit(&text, first, last).ok_or_else(refusal)?)?;
                 // PostgreSQL drops the fields after the last one.
                 match last {
-                    ast::DateTimeField::Second => Ok(value),
+                    ast::DateTimeField::Second => {
+                        let digits = precision.filter(|digits| *digits < 6);
+                        let modifier =
+                            digits.map_or(Modifier::None, |n| Modifier::Precision(n as u32));
+                        pg.cast(value, &Target { ty: SqlType::PgInterval, modifier })
+                    }
                     _ => self
                         .call("date_trunc", vec![typing::literal(last.to_string().into()), value]),
                 }
@@ -284,8 +295,8 @@ impl<'a> Binder<'a> {
     }
 }
 
-/// The text of `INTERVAL 'text' first TO last` without its fields. None where they change what a
-/// number means, as in `'2:03' MINUTE TO SECOND`.
+/// The text of `INTERVAL 'text' first TO last` without its fields. None for a field that
+/// PostgreSQL lacks.
 fn with_last_unit(
     text: &str,
     first: &ast::DateTimeField,
@@ -296,12 +307,15 @@ fn with_last_unit(
     let words: Vec<_> = text.split_whitespace().collect();
     match (&words[..], first, last) {
         _ if !matches!(last, Year | Month | Day | Hour | Minute | Second) => None,
-        ([only], ..) if is_number(only) => Some(format!("{only} {last}")),
+
         ([days, hours], Day, Hour) if is_number(days) && is_number(hours) => {
             Some(format!("{days} day {hours} hour"))
         }
-        ([.., end], ..) if is_number(end) => None,
-        (_, Minute, Second) if text.matches(':').count() == 1 => None,
+        ([.., end], ..) if is_number(end) => Some(format!("{text} {last}")),
+        (_, Minute, Second) if text.matches(':').count() == 1 => {
+            let minutes = text[..text.find(':')?].trim_end_matches(|c: char| c.is_ascii_digit());
+            Some(format!("{minutes}0:{}", &text[minutes.len()..]))
+        }
         _ => Some(text.to_owned()),
     }
 }

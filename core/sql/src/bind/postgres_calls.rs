@@ -56,7 +56,15 @@ impl Binder<'_> {
             return self.expr(&instantiate(text, f, &args)).map(Some);
         }
 
+        if let Some(exact) = self.exact_variance(&name, f)? {
+            return Ok(Some(exact));
+        }
+
         Ok(Some(match (name.as_str(), &f.args) {
+            ("pg_typeof", _) if let [value] = arguments_of(f)?[..] => {
+                let value = self.concatenated(value)?;
+                self.call(&name, vec![value])?
+            }
             ("array", FunctionArguments::Subquery(query)) => self.array_of_rows(f, query)?,
             ("make_interval", FunctionArguments::List(list)) => self.make_interval(&list.args)?,
             ("random" | "uuid" | "gen_random_uuid", _) if self.allows_volatile => {
@@ -78,6 +86,30 @@ impl Binder<'_> {
             _ if returns_set(&name) => self.unnest_call(&[&as_list(f)], position)?,
             _ => return Ok(None),
         }))
+    }
+
+    /// The variance or standard deviation of exact numbers, from exact sums. None for any other
+    /// call.
+    fn exact_variance(&mut self, name: &str, f: &ast::Function) -> Result<Option<Typed>> {
+        let (statistic, divisor) = match aggregate::resolve_name(name) {
+            _ if !self.has_own_scales() || is_distinct(f) => return Ok(None),
+            Some("var_pop") => ("variance", "count($1)"),
+            Some("stddev_pop") => ("stddev", "count($1)"),
+            Some(of_sample @ ("variance" | "stddev")) => (of_sample, "nullif(count($1) - 1, 0)"),
+            _ => return Ok(None),
+        };
+        let [value] = arguments_of(f)?[..] else { return Ok(None) };
+
+        // Each copy of random() would have other values.
+        let volatile_calls = self.usage.volatile_calls;
+        let ty = self.expr(value)?.ty;
+        if !ty.is_numeric() || ty.is_float() || self.usage.volatile_calls > volatile_calls {
+            return Ok(None);
+        }
+
+        let sums = "sum(_exact($1)), sum(_exact($1) * _exact($1))";
+        let definition = format!("_{statistic}_of_sums(count($1), {divisor}, {sums})");
+        self.expr(&instantiate(&definition, f, &[value])).map(Some)
     }
 
     /// A set-returning function in FROM. None for any other name.
@@ -161,9 +193,8 @@ impl Binder<'_> {
     /// Binds a call of a [`statistic`].
     pub fn statistic(&mut self, definition: &str, f: &ast::Function) -> Result<Typed> {
         let (name, args) = (function_name(f), arguments_of(f)?);
-        let is_distinct = matches!(&f.args, FunctionArguments::List(list)
-            if list.duplicate_treatment == Some(ast::DuplicateTreatment::Distinct));
-        if args.len() != 2 || is_distinct {
+
+        if args.len() != 2 || is_distinct(f) {
             return Err(Error::sql(
                 SqlState::UndefinedFunction,
                 format!("{name} takes 2 arguments, without DISTINCT"),
@@ -212,6 +243,11 @@ impl Binder<'_> {
         }
         self.call("make_interval", args)
     }
+}
+
+fn is_distinct(f: &ast::Function) -> bool {
+    matches!(&f.args, FunctionArguments::List(list)
+        if list.duplicate_treatment == Some(ast::DuplicateTreatment::Distinct))
 }
 
 /// The definition of an aggregate of two variables, by aggregates that retract.
@@ -288,7 +324,9 @@ fn returns_records(function: &ast::ObjectName) -> bool {
 
 /// `typing::postgres` defines its list under the same name after an underscore.
 fn returns_set(name: &str) -> bool {
-    let is_helper = ["exact", "json_delete"].contains(&name) || name.contains("s_to_json");
+    let is_helper = ["exact", "json_delete"].contains(&name)
+        || name.contains("s_to_json")
+        || name.ends_with("_of_sums");
     !is_helper && postgres::is_function(&format!("_{name}"))
 }
 

@@ -2,10 +2,12 @@
 
 use super::binder::Cte;
 use super::{Binder, clauses};
-use crate::Position;
-use crate::plan::{Body, ColumnId, Query, SetOperation, SetOperator, Source};
+use crate::plan::{
+    Body, ColumnId, FromItem, JoinKind, Query, Select, SetOperation, SetOperator, Source,
+};
 use crate::syntax::{self, error, query_position, to_position};
-use crate::typing::Typed;
+use crate::typing::{Typed, postgres};
+use crate::{Position, SqlType};
 use sqlparser::ast::{self, SetExpr};
 use std::rc::Rc;
 use wellhead_base::{Error, Result, SqlState};
@@ -65,7 +67,9 @@ impl Binder<'_> {
             let name = &cte.alias.name;
             if with.cte_tables[..nth].iter().any(|other| other.alias.name.value == name.value) {
                 let why = format!("two WITH queries are called {name}");
-                return Err(error(to_position(name.span.start), &why));
+                return Err(
+                    error(to_position(name.span.start), &why).with_state(SqlState::DuplicateAlias)
+                );
             }
             // A change must not pass unnoticed because nothing reads its result.
             if let SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) = &*cte.query.body {
@@ -95,6 +99,10 @@ impl Binder<'_> {
                     SqlState::InvalidRecursion,
                     format!("{name} can read itself only after its UNION"),
                 ));
+            }
+            if std::mem::replace(&mut self.ctes[at].is_used, true) {
+                let why = format!("{name} can read itself only once");
+                return Err(Error::sql(SqlState::InvalidRecursion, why));
             }
             let copies = columns.iter().map(|id| self.copy_column(*id)).collect();
             return Ok(Some((Source::WorkTable(columns[0].0), copies)));
@@ -137,31 +145,46 @@ impl Binder<'_> {
         else {
             let why = "a recursive query must be a UNION of its first rows and a step, without \
                        ORDER BY and LIMIT";
-            return Err(error(position, why).with_state(SqlState::InvalidRecursion));
+            let is_union =
+                matches!(&*query.body, SetExpr::SetOperation { op: ast::SetOperator::Union, .. });
+            let state =
+                if is_union { SqlState::FeatureNotSupported } else { SqlState::InvalidRecursion };
+            return Err(error(position, why).with_state(state));
         };
         let own = self.ctes.len();
-        self.ctes.push(Cte { work_table: Some(Vec::new()), ..cte.clone() });
+        self.ctes.push(Cte { work_table: Some(Vec::new()), is_used: false, ..cte.clone() });
         self.declare(query.with.as_ref())?;
         let first = self.body(left)?;
         let output: Vec<_> = first.output.iter().map(|id| self.copy_column(*id)).collect();
         self.rename(&output, &cte.tree.alias)?;
+        // A step may add decimal places. UNION without ALL would tell equal values by their scales.
+        for id in output.iter().filter(|_| *quantifier == All) {
+            if self.has_own_scales() && matches!(self.columns[*id].ty, SqlType::Decimal { .. }) {
+                self.columns[*id].ty = SqlType::Numeric;
+            }
+        }
         self.ctes[own].work_table = Some(output.clone());
         let step = self.body(right)?;
-        // It has a row even if the last step added none, so the query would never end.
-        if let Body::Select(select) = &step.body
-            && select.group_by.as_ref().is_some_and(|groups| !groups.aggregates.is_empty())
-            && select.inputs().any(|item| matches!(item.source, Source::WorkTable(_)))
-        {
-            let why = "the step of a recursive query cannot aggregate its own rows: aggregate the \
-                       whole result instead";
-            return Err(error(select.position, why).with_state(SqlState::InvalidRecursion));
+        if let Body::Select(select) = &step.body {
+            check_step(select)?;
         }
 
         let mut inputs = Vec::new();
         for input in [first, step] {
             super::sets::check_width("UNION", output.len(), &input)?;
             let cast = |(from, to): (&ColumnId, &ColumnId)| {
-                self.convert(self.typed(*from), &self.columns[*to].ty)
+                let (value, to) = (self.typed(*from), &self.columns[*to]);
+                if to.ty.is_integer()
+                    && value.ty.is_numeric()
+                    && !value.ty.is_integer()
+                    && self.postgres().is_some()
+                {
+                    let ty = postgres::type_name(&value.ty);
+                    let why =
+                        format!("the step would round {}: cast it to {ty} before UNION", to.name);
+                    return Err(error(position, &why).with_state(SqlState::DatatypeMismatch));
+                }
+                self.convert(value, &to.ty)
             };
             let row = input.output.iter().zip(&output).map(cast).collect::<Result<_>>()?;
             inputs.push((input, row));
@@ -182,9 +205,7 @@ impl Binder<'_> {
                     return Err(position.annotate(&Error::sql(SqlState::SyntaxError, why)));
                 }
                 for (column, e) in columns.iter_mut().zip(&row.content) {
-                    if let Some(above) =
-                        column.iter().find(|value| value.ty != crate::SqlType::Null)
-                    {
+                    if let Some(above) = column.iter().find(|value| value.ty != SqlType::Null) {
                         binder.expect_parameter(e, above.ty.clone());
                     }
                     column.push(binder.expr(e)?);
@@ -207,6 +228,27 @@ impl Binder<'_> {
         }
         Ok(Query::new(Body::Values(rows), output, position))
     }
+}
+
+/// Refuses a step that has rows even if the last one added none, since the query would never end.
+fn check_step(step: &Select) -> Result<()> {
+    let is_own = |item: &FromItem| matches!(item.source, Source::WorkTable(_));
+    let pads_own_rows = step.joins.iter().enumerate().any(|(at, join)| {
+        matches!(join.kind, JoinKind::Left | JoinKind::Full) && is_own(&join.right)
+            || matches!(join.kind, JoinKind::Right | JoinKind::Full)
+                && step.inputs().take(at + 1).any(is_own)
+    });
+    let aggregates = step.group_by.as_ref().is_some_and(|groups| !groups.aggregates.is_empty());
+
+    let why = if pads_own_rows {
+        "the step of a recursive query cannot read its own rows on the optional side of a join"
+    } else if aggregates && step.inputs().any(is_own) {
+        "the step of a recursive query cannot aggregate its own rows: aggregate the whole result \
+         instead"
+    } else {
+        return Ok(());
+    };
+    Err(error(step.position, why).with_state(SqlState::InvalidRecursion))
 }
 
 /// A SELECT for each row, which can have subqueries.

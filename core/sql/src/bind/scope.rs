@@ -150,7 +150,8 @@ impl Binder<'_> {
                 ),
             ));
         }
-        Err(no_column(block.visible(), None, parts[0]))
+        let missing = no_column(block.visible(), None, parts[0]);
+        Err(if parts.len() > 1 { missing.with_state(SqlState::UndefinedTable) } else { missing })
     }
 }
 

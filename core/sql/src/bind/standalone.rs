@@ -8,7 +8,7 @@ use crate::typing::Typed;
 use crate::{Catalog, Postgres, Relation, SqlType};
 use sqlparser::tokenizer::Token;
 use std::collections::BTreeSet;
-use wellhead_base::{Error, Result};
+use wellhead_base::{Error, Result, SqlState};
 use wellhead_expr::expr::col;
 use wellhead_expr::expr::text::{SourceText, parser_of_tokens, tokenize};
 
@@ -55,5 +55,5 @@ impl Catalog for NoRelations {
 }
 
 pub(super) fn no_subqueries() -> Error {
-    Error::invalid_arg("a subquery is only allowed in a query")
+    Error::sql(SqlState::FeatureNotSupported, "a subquery is only allowed in a query")
 }

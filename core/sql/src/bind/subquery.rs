@@ -83,7 +83,7 @@ impl Binder<'_> {
         let operands = self.exprs(&row(left))?;
         if operands.len() > 1 && operator != "=" {
             let why = "several columns can only be compared with a subquery by IN or NOT IN";
-            return Err(Error::invalid_arg(why));
+            return Err(Error::sql(SqlState::FeatureNotSupported, why));
         }
         let (query, mut comparisons) = (self.rows(query, Some(operands.len()))?, Vec::new());
         for (operand, id) in operands.into_iter().zip(&query.output) {
@@ -127,8 +127,9 @@ impl Binder<'_> {
             }
         }
 
-        let (list, ty) = list_of(list)
-            .map_err(|_| Error::invalid_arg("ANY and ALL take a subquery or a list"))?;
+        let (list, ty) = list_of(list).map_err(|_| {
+            Error::sql(SqlState::WrongObjectType, "ANY and ALL take a subquery or a list")
+        })?;
         let body = self.call(operator, vec![operand, parameter(ELEMENT, ty.clone()).value])?;
         let body = self.negate_if(negated, body)?;
         let list = Typed::new(list, SqlType::List(Box::new(ty)));

@@ -153,7 +153,17 @@ impl TokenCursor<'_> {
         self.separated(&mut |t| {
             let is_row = *t.peek() == Token::LParen;
             let columns = if is_row { t.column_names()? } else { vec![t.word("a column")?] };
+            if *t.peek() == Token::LBracket {
+                let why = "a part of a column cannot be assigned: use jsonb_set, or slices and ||";
+                return Err(t.unsupported(why));
+            }
+
             t.expect_token(&Token::Eq)?;
+            if is_row && is_word(t.peek_second(), "SELECT") {
+                return Err(
+                    t.unsupported("a subquery can give only one column: use UPDATE ... FROM")
+                );
+            }
             if is_row {
                 t.accept("ROW");
             }

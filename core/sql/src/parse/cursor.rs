@@ -3,6 +3,7 @@
 use crate::parameters::placeholders::{Placeholder, prepare_tokens};
 use crate::syntax::{Annotations, not_a_file, to_position};
 use crate::{Position, Postgres};
+use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 use std::sync::Arc;
@@ -53,7 +54,12 @@ impl<'a> TokenCursor<'a> {
         let mut tokens = prepare_tokens(tokenize(text)?, placeholders);
         let (text, postgres) = match Postgres::take(&mut tokens)? {
             Some((own, at)) => (&text[..offset(text, at)], Some(own)),
-            None => (text, default.cloned()),
+            None => {
+                if default.is_some() {
+                    check_numbers(text, &tokens)?;
+                }
+                (text, default.cloned())
+            }
         };
         let p = parser_of_tokens(text, tokens, postgres.is_some())?;
         let (source, script) = (SourceText(text), text.into());
@@ -128,28 +134,6 @@ impl<'a> TokenCursor<'a> {
     }
     pub fn parsed<T>(&self, r: Result<T, ParserError>) -> Result<T> {
         r.map_err(|e| self.source.parser(e, self.location()))
-    }
-
-    /// Explains a syntax error in the statement at `start`, if a known construct causes it.
-    pub fn unsupported_syntax(&self, start: Location) -> Option<Error> {
-        let mut t = TokenCursor::stored(self.source.0).ok()?;
-
-        let mut previous = Token::EOF;
-        while *t.peek() != Token::EOF && t.location() < start {
-            t.p.advance_token();
-        }
-        while !t.at_end() {
-            let ends_frame =
-                ["ROW", "PRECEDING", "FOLLOWING"].iter().any(|w| is_word(&previous, w));
-            if ends_frame && t.at_word("EXCLUDE") {
-                let why = "EXCLUDE in a window frame is not supported: combine a frame that ends \
-                           at 1 PRECEDING with one that starts at 1 FOLLOWING";
-                return Some(t.unsupported(why));
-            }
-
-            previous = t.p.next_token().token;
-        }
-        None
     }
 
     /// Whether the next token is this unquoted word.
@@ -258,6 +242,22 @@ impl<'a> TokenCursor<'a> {
             Ok(ms)
         }
     }
+}
+
+/// Refuses `5k`, which would be the number 5 with an alias. A duration may be written `10s`.
+fn check_numbers(text: &str, tokens: &[TokenWithSpan]) -> Result<()> {
+    for [number, next] in tokens.array_windows() {
+        if let (Token::Number(..), Token::Word(word)) = (&number.token, &next.token)
+            && number.span.end == next.span.start
+            && word.quote_style.is_none()
+            && word.keyword == Keyword::NoKeyword
+            && parse_duration(&format!("1 {word}")).is_err()
+        {
+            let e = SourceText(text).error(number.span.start, "a number cannot end with letters");
+            return Err(e.with_state(SqlState::SyntaxError));
+        }
+    }
+    Ok(())
 }
 
 pub fn is_word(t: &Token, word: &str) -> bool {

@@ -110,7 +110,10 @@ impl TokenCursor<'_> {
                 Grammar::Protocol => self.protocol_statement(),
             };
             let statement = statement.map_err(|e| {
-                self.unsupported_syntax(start).unwrap_or_else(|| position.annotate(&e))
+                let refusal = self
+                    .unsupported_syntax(start)
+                    .filter(|_| e.sql_state() == SqlState::SyntaxError);
+                refusal.unwrap_or_else(|| position.annotate(&e))
             })?;
 
             let script = self.source.0;

@@ -87,7 +87,7 @@ impl Cluster {
     /// long after their callers have timed out.
     async fn lock_controller(&self) -> Result<MutexGuard<'_, Option<ActiveController>>> {
         let none = || {
-            // The CLI, including released versions, matches the end of this message.
+            // The CLI of release 0.5.0 and earlier matches the end of this message.
             let reason = "a majority of the voters is unreachable: the cluster takes no changes";
             Err(Error::new(Code::NOT_CONTROLLER, reason))
         };

@@ -150,6 +150,11 @@ fn respelled(before: &[TokenWithSpan], next: &Token) -> Option<(usize, Vec<Token
         (_, K::UNION | K::ALL | K::EXCEPT | K::INTERSECT, K::TABLE) => {
             (0, vec![word("SELECT"), Token::Mul, word("FROM")])
         }
+        (Token::Word(first), K::NO, _)
+            if first.keyword == K::EXCLUDE && next.to_string().eq_ignore_ascii_case("OTHERS") =>
+        {
+            (2, Vec::new())
+        }
         (Token::LParen, K::BOTH | K::LEADING | K::TRAILING, K::FROM) => {
             (0, vec![Token::SingleQuotedString(" ".to_owned()), next.clone()])
         }

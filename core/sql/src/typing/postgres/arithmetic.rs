@@ -73,6 +73,9 @@ pub(super) const DEFINITIONS: &[Definition] = &[
     (&["<<"], &[Int, Int], |_, a| bits("<<", a)),
     (&[">>"], &[Int, Int], |_, a| bits(">>", a)),
     (&["~"], &[Int], |_, mut a| Ok(kernel("-", [lit(-1), a.remove(0).expr], SqlType::Int))),
+    (&["factorial"], &[Int], |pg, a| pg.convert(physical::call("factorial", a)?, &WHOLE_NUMERIC)),
+    (&["_variance_of_sums"], &[Int, Int, Exact, Exact], |pg, a| of_sums(pg, "variance", a)),
+    (&["_stddev_of_sums"], &[Int, Int, Exact, Exact], |pg, a| of_sums(pg, "stddev", a)),
     // The mean of integers is a numeric.
     (&["_exact"], &[Exact], |_, mut a| Ok(a.remove(0))),
     (&["_exact"], &[Any], |_, mut a| Ok(plain(a.remove(0)))),
@@ -129,6 +132,14 @@ pub(super) fn negate(value: Typed) -> Result<Typed> {
     }
 }
 
+/// Takes a count, the divisor for it, a sum and a sum of squares.
+fn of_sums(pg: &Postgres, statistic: &str, mut args: Vec<Typed>) -> Result<Typed> {
+    for sum in &mut args[2..] {
+        *sum = pg.convert(sum.clone(), &SqlType::Numeric)?;
+    }
+    physical::call(&format!("_pg_numeric_{statistic}"), args)
+}
+
 fn count_where(test: &str, values: Vec<Typed>) -> Result<Typed> {
     values.into_iter().try_fold(int(0), |sum, value| {
         let one = engine::cast(engine::call(test, vec![value])?, &SqlType::Int)?;
@@ -162,7 +173,7 @@ fn whole_digits(value: &Typed) -> Option<u8> {
 }
 
 /// The digits of an exact constant.
-pub(super) fn constant_text(value: &Typed) -> Option<String> {
+fn constant_text(value: &Typed) -> Option<String> {
     if !value.expr.columns().is_empty() {
         return None;
     }

@@ -4,7 +4,7 @@ use super::super::literals::int;
 use super::super::{Typed, literal, physical};
 use super::coercion::{comparison_key, is_untyped};
 use super::functions::Definition;
-use super::functions::Parameter::{Any, Array, Int, Text};
+use super::functions::Parameter::{Any, Array, Int, More, Text};
 use super::{constant_int, each, evaluate, kernel, list_of, mismatch, null};
 use crate::Postgres;
 use crate::plan::{arguments, is_volatile};
@@ -49,9 +49,10 @@ pub(super) const DEFINITIONS: &[Definition] = &[
         })?;
         Ok(Typed::new(with_lambda("array_filter", differs.expr), all.ty))
     }),
-    (&["array_fill"], &[Any, Array], |pg, a| {
+    (&["array_fill"], &[Any, Any, More], |pg, a| {
+        let has_bounds = a.len() > 2;
         let [value, dimensions] = pair(a);
-        if !matches!(arguments(&dimensions.expr, "make_array"), Some([_])) {
+        if has_bounds || !matches!(arguments(&dimensions.expr, "make_array"), Some([_])) {
             let why = "the dimensions of array_fill must be written as ARRAY[length]";
             return Err(Error::sql(SqlState::FeatureNotSupported, why));
         }
@@ -299,6 +300,10 @@ impl Postgres {
 
     /// `list[first:last]`.
     pub fn slice(&self, list: Typed, first: Option<Typed>, last: Option<Typed>) -> Result<Typed> {
+        if !matches!(list.ty, SqlType::List(_) | SqlType::Null) {
+            return Err(mismatch(&list, "an array"));
+        }
+
         let mut args = vec![list];
         for (bound, default, least) in [(first, 1, 1), (last, i64::from(i32::MAX), 0)] {
             let bound = self.convert(bound.unwrap_or(int(default)), &SqlType::Int)?;

@@ -183,7 +183,9 @@ impl Postgres {
             PgUuid => kernel("_pg_uuid", [e], PgUuid),
             Time => Typed::of_micros(call("_pg_parse_time", [e])),
             PgInterval => time::of_packed(call("_pg_interval", [e])),
-            List(of) if matches!(**of, List(_)) => {
+            List(of)
+                if matches!(**of, List(_)) || written.as_deref().is_some_and(has_inner_array) =>
+            {
                 return Err(Error::sql(
                     SqlState::FeatureNotSupported,
                     "write an array of arrays as ARRAY[ARRAY[...], ...]",
@@ -304,6 +306,10 @@ impl Postgres {
         let zone = lit(self.zone_of(&value.ty));
         kernel("_pg_print_timestamp", [micros(value), zone, lit(is_json)], TEXT)
     }
+}
+
+fn has_inner_array(literal: &str) -> bool {
+    literal.trim_start().strip_prefix('{').is_some_and(|rest| rest.trim_start().starts_with('{'))
 }
 
 /// Refuses the values of PostgreSQL that our types do not have, and names the alternative.

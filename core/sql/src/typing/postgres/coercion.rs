@@ -44,6 +44,11 @@ pub fn group_key(value: &Typed) -> Option<Typed> {
     (value.ty == PgInterval).then(|| interval_length(value.clone()))
 }
 
+/// A text that sorts as a `jsonb` does. The engines compare two arrays by their elements first.
+pub fn json_order(value: Typed) -> Typed {
+    kernel("_pg_json_order", [value.expr], SqlType::String)
+}
+
 /// Whether the engine's functions and coercions would misread a value of this type.
 pub(super) fn is_opaque_to_engine(ty: &SqlType) -> bool {
     !ty.is_physical() || matches!(ty, PgTimestamp | PgTimestampTz)
@@ -159,6 +164,7 @@ impl Postgres {
         let is_equality = matches!(function, "=" | "!=" | "is_distinct" | "in");
         let key = |value: Typed| match value.ty {
             Json if is_equality => kernel("_pg_json_key", [value.expr], SqlType::String),
+            Json => json_order(value),
             _ => comparison_key(value),
         };
 

@@ -36,7 +36,7 @@ const CASTS: [&str; 7] = ["bool", "float4", "float8", "int2", "int4", "int8", "t
 #[rustfmt::skip]
 const SHARED: &[&str] = &[
     "abs", "acos", "ascii", "asin", "atan", "atan2", "bit_length", "btrim", "cbrt", "char_length",
-    "character_length", "chr", "cos", "cosh", "cot", "degrees", "exp", "factorial", "gcd",
+    "character_length", "chr", "cos", "cosh", "cot", "degrees", "exp", "gcd",
     "initcap", "lcm", "left", "length", "like", "ln", "log10", "lower", "lpad", "ltrim", "md5",
     "octet_length", "pi", "radians", "repeat", "replace", "reverse", "right", "rpad", "rtrim",
     "sin", "sinh", "split_part", "sqrt", "starts_with", "strpos", "tan", "tanh", "translate",

@@ -21,7 +21,7 @@ mod time;
 mod time_functions;
 mod types;
 
-pub use coercion::{canonical, group_key};
+pub use coercion::{canonical, group_key, json_order};
 pub use functions::{borrowed_call, is_borrowed, is_function};
 pub(super) use time::{elapsed, interval_length, of_packed, packed};
 pub use time::{fixed_micros, from_engine, micros, of_micros, to_engine};

@@ -177,6 +177,11 @@ fn translated_with(mut args: Vec<Typed>, flags: &str, needs_longest: bool) -> Re
         return Err(Error::sql(SqlState::InvalidParameterValue, why));
     }
 
+    if args[1].text().is_some_and(|text| text.contains("){1,1}") && pattern::is_lazy(text)) {
+        let why = "{1,1} cannot make a group greedy or lazy: mark each of its quantifiers";
+        return Err(Error::sql(SqlState::FeatureNotSupported, why));
+    }
+
     if needs_longest {
         flags = call("||", [flags, lit(pattern::LONGEST_FLAG.to_string())]);
     }

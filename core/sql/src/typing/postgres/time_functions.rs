@@ -187,7 +187,7 @@ fn extract(pg: &Postgres, mut args: Vec<Typed>) -> Result<Typed> {
             let zone = lit(pg.zone_of(ty));
             call("_pg_extract", [lit(unit), micros(value), zone])
         }
-        other => return Err(Error::invalid_arg(lacks(other))),
+        other => return Err(Error::sql(SqlState::UndefinedFunction, lacks(other))),
     };
 
     let whole = Typed::new(whole.cast(WHOLE_NUMERIC.physical()), WHOLE_NUMERIC);

@@ -97,6 +97,27 @@ impl Target {
             ["serial" | "bigserial" | "smallserial"] => {
                 return refuse("uuid DEFAULT gen_random_uuid(), or bigint with your own numbers");
             }
+            ["money"] => return refuse("numeric(19,2)"),
+            ["bit" | "varbit", ..] => return refuse("bytea or boolean"),
+            ["inet" | "cidr" | "macaddr" | "xml" | "tsvector" | "tsquery" | "citext"] => {
+                return refuse("text");
+            }
+            ["point" | "line" | "box" | "polygon" | "circle" | "hstore"] => return refuse("jsonb"),
+            ["int4range" | "int8range" | "numrange" | "daterange" | "tsrange" | "tstzrange"] => {
+                return refuse("a column for each bound");
+            }
+            [name]
+                if SqlType::parse(name).is_err()
+                    && !name.starts_with('_')
+                    && name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_')
+                    && !text.contains('(') =>
+            {
+                let why = format!(
+                    "\"{written}\" is not a type: use boolean, integer, bigint, numeric, double precision, \
+                     text, bytea, uuid, date, timestamptz, interval, jsonb or an array"
+                );
+                return Err(Error::sql(SqlState::UndefinedObject, why));
+            }
             [array] if let Some(element) = array.strip_prefix('_') => {
                 return Target::parse(&format!("{element}[]"));
             }

@@ -12,6 +12,7 @@ pub(super) const TABLE: &[Function] = &[
     }),
     function!("_pg_json_print"(Json), INVALID, |r| Some(r.json(0)?.to_json(Layout::Line))),
     function!("_pg_json_key"(Json), INVALID, |r| Some(r.json(0)?.to_json(Layout::Key))),
+    function!("_pg_json_order"(Json), INVALID, |r| Some(r.json(0)?.order_key())),
     // Equal values have equal texts.
     function!("_pg_json_canonical"(Json), INVALID, |r| {
         Some(JsonText(r.json(0)?.to_json(Layout::Key)))

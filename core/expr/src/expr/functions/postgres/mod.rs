@@ -293,7 +293,7 @@ fn checked(
     let fallible = match missing {
         Missing::Null => return Ok(kernel),
         Missing::Failure(kind) => {
-            Fallible::Function(args.function.trim_start_matches("_pg_"), kind)
+            Fallible::Function(args.function.trim_prefix("_pg_").trim_prefix("numeric_"), kind)
         }
         Missing::Cast(to) => Fallible::Cast(to.to_owned()),
     };

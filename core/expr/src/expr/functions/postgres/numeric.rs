@@ -1,10 +1,10 @@
 //! The operators and functions of a `numeric` without a declared scale.
 
 use super::super::Function;
-use super::{Missing, NULL, function};
+use super::{INVALID, Missing, NULL, Row, function};
 use crate::decimal::Decimal;
 use crate::failures::FailureKind;
-use crate::numeric::{self, KEY_BYTES, Rounding};
+use crate::numeric::{self, KEY_BYTES, Rounding, powers};
 
 const OVERFLOW: Missing = Missing::Failure(FailureKind::Overflow);
 const BY_ZERO: Missing = Missing::Failure(FailureKind::DivisionByZero);
@@ -32,11 +32,21 @@ pub(super) const TABLE: &[Function] = &[
     function!("_pg_numeric_mod"(Numeric, Numeric), BY_ZERO, |r| {
         numeric::remainder(r.numeric(0)?, r.numeric(1)?)
     }),
-    function!("_pg_numeric_power"(Numeric, Int), OVERFLOW, |r| {
-        numeric::power(r.numeric(0)?, r.int(1))
+    function!("_pg_numeric_power"(Numeric, Numeric), INVALID, |r| {
+        powers::power(r.numeric(0)?, r.numeric(1)?)
+    }),
+    function!("_pg_numeric_sqrt"(Numeric), INVALID, |r| powers::sqrt(r.numeric(0)?)),
+    function!("_pg_numeric_exp"(Numeric), OVERFLOW, |r| powers::exp(r.numeric(0)?)),
+    function!("_pg_numeric_ln"(Numeric), INVALID, |r| powers::ln(r.numeric(0)?)),
+    function!("_pg_numeric_log"(Numeric, Numeric), INVALID, |r| {
+        powers::log(r.numeric(0)?, r.numeric(1)?)
+    }),
+    function!("_pg_numeric_variance"(Int, Int, Numeric, Numeric), OVERFLOW, variance),
+    function!("_pg_numeric_stddev"(Int, Int, Numeric, Numeric), OVERFLOW, |r| {
+        variance(r).and_then(|variance| powers::root(variance, variance.scale()))
     }),
     // Each element is the text of a number.
-    function!("_pg_numeric_series"(Numeric, Numeric, Numeric), super::INVALID, |r| {
+    function!("_pg_numeric_series"(Numeric, Numeric, Numeric), INVALID, |r| {
         let (mut next, last) = (r.numeric(0)?, r.numeric(1)?);
         let step = r.numeric(2).filter(|step| step.units() != 0)?;
         let mut all = Vec::new();
@@ -68,3 +78,7 @@ pub(super) const TABLE: &[Function] = &[
         numeric::round(r.numeric(0)?, 0, Rounding::Up)
     }),
 ];
+
+fn variance(r: Row<'_>) -> Option<Decimal> {
+    powers::variance(r.int(0), r.int(1), r.numeric(2)?, r.numeric(3)?)
+}
