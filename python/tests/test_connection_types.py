@@ -130,6 +130,43 @@ def test_an_insert_reads_a_file_with_the_types_of_its_table(db, tmp_path):
     ]
 
 
+def test_an_insert_takes_the_members_of_json_by_name(db, tmp_path):
+    db.execute("CREATE TABLE fees (id int, low numeric, high numeric)")
+    (tmp_path / "a.jsonl").write_text('{"id": 1, "high": 7}\n{"id": 2, "low": 3, "high": 8}\n')
+    db.execute(f"INSERT INTO fees SELECT * FROM '{tmp_path}/a.jsonl'")
+    assert rows(db, "SELECT * FROM fees ORDER BY id") == [(1, None, 7), (2, 3, 8)]
+
+
+def test_a_load_fits_its_numbers_to_the_declared_ones(db, tmp_path):
+    db.execute("CREATE TABLE ledger (id int, net_amount numeric(19,4), code text)")
+    (tmp_path / "a.jsonl").write_text('{"id": 1, "net_amount": 3.10}\n')
+    (tmp_path / "b.csv").write_text("ID,NetAmount,CODE\n2,825440000000707.52,1.10\n")
+    for source in [tmp_path / "a.jsonl", tmp_path / "b.csv", [{"id": 3, "net_amount": Decimal(5)}]]:
+        db.load(source, "ledger", again=True)
+
+    for text, why in [
+        ("id,net_amount\n1.7,1\n", "not a whole number"),
+        ("id,net_amount\n4,1e15\n", "more than 15 digits before the point"),
+        ("Loan,Price\n4,1\n", "none of the table's columns id, net_amount, code"),
+    ]:
+        (tmp_path / "refused.csv").write_text(text)
+        with pytest.raises(ValueError, match=why):
+            db.load(tmp_path / "refused.csv", "ledger", replace=True)
+
+    assert rows(db, "SELECT id, net_amount::text, code FROM ledger ORDER BY id") == [
+        (1, "3.1000", None),
+        (2, "825440000000707.5200", "1.10"),
+        (3, "5.0000", None),
+    ]
+
+
+def test_an_export_rounds_a_quotient_but_never_to_zero(db, tmp_path):
+    db.execute(f"COPY (SELECT 1 / 3.0 AS q) TO '{tmp_path}/third.parquet'")
+    assert pq.read_table(tmp_path / "third.parquet")["q"].to_pylist() == [Decimal("0." + "3" * 18)]
+    with pytest.raises(dbapi.DataError, match="does not fit the file's numeric"):
+        db.execute(f"COPY (SELECT 1 / 3e20 AS q) TO '{tmp_path}/tiny.parquet'")
+
+
 def test_a_generator_may_have_longer_decimals_after_its_first_rows(db):
     prices = [Decimal("1.50")] * 150 + [Decimal("0.12345678901234567890")]
 
@@ -152,9 +189,10 @@ def test_a_text_with_a_nul_is_refused(db):
 
 
 def test_parameters_of_numpy_and_pandas(db):
-    moments = np.array([MOMENT.replace(tzinfo=None), "NaT"], dtype="M8[ns]")
+    local = MOMENT.replace(tzinfo=None)
+    moments = np.array([local, "NaT"], dtype="M8[ns]")
     found = rows(db, "SELECT ?, ?, ?::int", [moments[0], moments, pd.NA])
-    assert found == [(MOMENT, [MOMENT, None], None)]
+    assert found == [(local, [local, None], None)]
 
 
 def test_a_rounded_mean_has_its_scale_in_arrow(db):

@@ -100,17 +100,29 @@ pub fn trim(value: Decimal) -> Decimal {
 
 /// Trims the numerics of a column at any depth, so that its equal values have equal bytes.
 pub fn trim_all(array: &ArrayRef, ty: &Type) -> ArrayRef {
+    map_all(array, ty, trim)
+}
+
+/// Rounds them to the scale of [`export`], as an assignment would, unless that makes one zero.
+pub fn round_all(array: &ArrayRef, ty: &Type) -> ArrayRef {
+    map_all(array, ty, |value| {
+        let rounded = fitted(i256::from_i128(value.units()), value.scale(), EXPORTED_SCALE);
+        rounded.filter(|rounded| rounded.units() != 0).unwrap_or(value)
+    })
+}
+
+fn map_all(array: &ArrayRef, ty: &Type, change: fn(Decimal) -> Decimal) -> ArrayRef {
     match ty {
         _ if !ty.contains(&Type::Numeric) => array.clone(),
-        Type::Numeric => column(values(array).map(|value| value.map(trim))),
+        Type::Numeric => column(values(array).map(|value| value.map(change))),
         Type::List(of) => {
             let list = array.as_list::<i32>();
-            let elements = trim_all(list.values(), of);
+            let elements = map_all(list.values(), of, change);
             nested::list_array(of, list.offsets().clone(), elements, list.nulls().cloned())
         }
         Type::Struct(members) => {
             let own = members.iter().zip(array.as_struct().columns());
-            let columns = own.map(|(member, column)| trim_all(column, &member.ty)).collect();
+            let columns = own.map(|(member, column)| map_all(column, &member.ty, change)).collect();
             nested::struct_array(members, columns, array.nulls().cloned())
         }
         _ => array.clone(),

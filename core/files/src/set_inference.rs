@@ -18,8 +18,9 @@ use crate::sample::SampleMemo;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::SystemTime;
-use wellhead_base::{Code, Result};
+use wellhead_base::{Code, Error, Result};
 use wellhead_expr::Type;
+use wellhead_formats::format::is_same_member;
 use wellhead_formats::topic_schema::{Column, SqlType};
 
 /// Opens the inputs of a load, by their positions, with the types that they share. Each is sampled
@@ -72,6 +73,12 @@ impl SetInference {
             file.adopt_types(&types, &given);
         }
         Ok(SetInference { given, files })
+    }
+
+    /// Reads the columns that SQL has declared with their types, so that a value which the table
+    /// could not read is refused. Fails for a CSV file that has none of them.
+    pub fn declare(&mut self, declared: &[Column]) -> Result<()> {
+        self.files.iter_mut().try_for_each(|file| file.declare(declared))
     }
 
     pub fn inputs(&self) -> impl Iterator<Item = &Input> {
@@ -148,6 +155,42 @@ impl SampledFile {
         if let Some(order) = missing.order {
             self.overrides.set_order(order);
         }
+    }
+
+    fn declare(&mut self, declared: &[Column]) -> Result<()> {
+        use SqlType::{Decimal, Float, Int, Numeric};
+
+        let is_csv = self.csv_sample().is_some();
+        let is_text = is_csv || self.memo.json.get().is_some();
+        let mut has_declared = false;
+
+        for column in &self.columns {
+            let exact = declared.iter().find(|own| own.name == column.name);
+            let alike = || declared.iter().find(|own| is_same_member(&own.name, &column.name));
+            let Some(target) = exact.or_else(alike) else { continue };
+            has_declared = true;
+
+            let applies = match (&target.ty, &column.ty) {
+                (Decimal { .. }, Int | Float | Decimal { .. }) => true,
+                (Decimal { .. } | Numeric, Int | Float | Decimal { .. } | Numeric)
+                | (Int, Float) => is_text,
+                (Decimal { .. } | Numeric | SqlType::String, _) => is_csv,
+                _ => false,
+            };
+            if applies && target.ty != column.ty {
+                self.overrides.set_type(&column.name, &target.ty.physical());
+            }
+        }
+
+        if is_csv && !has_declared && !self.columns.is_empty() {
+            let names: Vec<_> = declared.iter().map(|column| column.name.as_str()).collect();
+            return Err(Error::invalid_arg(format!(
+                "{}: it has none of the table's columns {}. Name its columns with the option names",
+                self.input.name(),
+                names.join(", ")
+            )));
+        }
+        Ok(())
     }
 
     fn adopt_types(&mut self, types: &HashMap<String, Type>, given: &ReadOptions) {

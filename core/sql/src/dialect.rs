@@ -27,8 +27,8 @@ impl Default for Postgres {
 }
 
 impl Postgres {
-    /// An offset such as `GMT+02:00` or `+02:00` is west of Greenwich, as in PostgreSQL. That reads a
-    /// bare number or an abbreviation by other rules here, so those are refused.
+    /// An offset such as `GMT+02:00` or `+02:00` is west of Greenwich, as in PostgreSQL. That
+    /// reads a bare number or an abbreviation by other rules here, so those are refused.
     pub fn with_zone(name: &str) -> Result<Postgres> {
         if [UTC, "GMT", "Etc/UTC"].iter().any(|utc| utc.eq_ignore_ascii_case(name)) {
             return Ok(Postgres::default());

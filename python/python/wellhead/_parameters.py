@@ -79,11 +79,11 @@ def _value_for_connection(value: Any) -> Any:
     if isinstance(value, (list, tuple, set, frozenset)):
         return [_value_for_connection(element) for element in value]
     if kind.__module__ == "numpy" and getattr(getattr(value, "dtype", None), "kind", "") == "M":
-        # It is an instant in UTC. In nanoseconds, `tolist` would give integers.
+        # In nanoseconds, `tolist` would give integers.
         if value.ndim:
             return [_value_for_connection(element) for element in value]
         if isinstance(moment := value.astype("M8[us]").item(), datetime.datetime):
-            return _value_for_connection(moment.replace(tzinfo=datetime.UTC))
+            return _value_for_connection(moment)
     return _value(value)
 
 

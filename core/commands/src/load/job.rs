@@ -228,8 +228,21 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
     let admin = Admin::new(job.properties.iter().map(|(k, v)| (k, v)))?;
     let producer = producer(job, &[])?;
     let existing = find_topic(&admin, &job.topic, job.timeout)?;
-    let stored = if existing.is_some() { schema::of_target(&admin, job)? } else { None };
-    let files = SetInference::of(inputs, &job.options, stored.as_ref().map_or(&[], |s| &s.value))?;
+    let mut declared = Vec::new();
+    let mut stored = None;
+    if existing.is_some() {
+        declared = schema::declared(job)?;
+        stored = schema::of_target(&admin, job, &declared)?;
+    }
+
+    let known = stored.as_ref().map_or(&[][..], |schema| &schema.value);
+    let mut files = SetInference::of(inputs, &job.options, known)?;
+    if !declared.is_empty()
+        && job.shape.format.as_ref().is_none_or(|format| *format == Format::Json)
+    {
+        files.declare(&declared).map_err(refused)?;
+    }
+
     let mut planner = Planner { job, admin: &admin, producer: &producer, files: &files, observer };
     let plans = planner.plan(existing.as_ref(), stored).map_err(refused)?;
 

@@ -21,22 +21,27 @@ pub fn of_file(reader: &Reader, job: &Job) -> TopicSchema {
     schema
 }
 
-/// The schema that the records of a load will join, with the types that SQL has declared under the
-/// topic's name. A replacement joins only those. What the user may not read is left out.
-pub fn of_target(admin: &Admin, job: &Job) -> Result<Option<TopicSchema>> {
+/// The columns that SQL has declared under the name of an existing topic. A user who may only write
+/// to it sees none.
+pub fn declared(job: &Job) -> Result<Vec<Column>> {
+    let connection = Connection::new(&job.properties, job.timeout)?;
+    let columns = unless_denied(connection.stored_columns(&job.topic))?;
+    Ok(columns.iter().map(|(name, ty)| Column::new(name, ty.widened())).collect())
+}
+
+/// The schema that the records of a load will join: the declared columns, and unless it is a
+/// replacement, the others of the topic.
+pub fn of_target(admin: &Admin, job: &Job, declared: &[Column]) -> Result<Option<TopicSchema>> {
     let stored =
         if job.replace { Ok(None) } else { topic_schema::fetch(admin, &job.topic, job.timeout) };
     let stored = unless_denied(stored)?;
-
-    let connection = Connection::new(&job.properties, job.timeout)?;
-    let declared = unless_denied(connection.stored_columns(&job.topic))?;
     if declared.is_empty() {
         return Ok(stored);
     }
 
     let mut schema = stored.unwrap_or_else(|| TopicSchema::new(Format::Json, Vec::new()));
-    schema.value.retain(|column| declared.iter().all(|(name, _)| *name != column.name));
-    schema.value.splice(..0, declared.iter().map(|(name, ty)| Column::new(name, ty.widened())));
+    schema.value.retain(|column| declared.iter().all(|own| own.name != column.name));
+    schema.value.splice(..0, declared.iter().cloned());
     Ok(Some(schema))
 }
 

@@ -69,7 +69,7 @@ impl SqlType {
 
     /// Like [`Self::export`] for a file, all of whose batches must have one type.
     pub fn export_to_file(&self, physical: &ArrayRef) -> Result<ArrayRef> {
-        let exported = self.export(physical)?;
+        let exported = self.export(&numeric::round_all(physical, &self.physical()))?;
         if !self.physical().contains(&Type::Numeric) || *exported.data_type() == self.arrow() {
             return Ok(exported);
         }

@@ -3,7 +3,9 @@
 //! Each result has the scale that PostgreSQL 15 gives it, which is that of an operand or enough for
 //! 16 significant digits. The series use binary fixed point, with twice the digits of a result.
 
-use super::{SIGNIFICANT_DIGITS, add, digits, divide, leading_group, trim};
+use super::{
+    Rounding, SIGNIFICANT_DIGITS, add, digits, divide, leading_group, multiply, round, trim,
+};
 use crate::decimal::{self, DIGITS_MAX, Decimal};
 use num_bigint::{BigInt, Sign};
 use std::f64::consts::LOG10_E;
@@ -13,7 +15,7 @@ const FRACTION_BITS: usize = 256;
 const SIGNIFICANT: i32 = SIGNIFICANT_DIGITS as i32;
 
 /// A power of e beyond this one has too many digits before the point, or none in 38 places.
-const EXPONENT_MAX: f64 = 100.0;
+const EXPONENT_MAX: u8 = 100;
 
 /// A larger whole exponent is applied to the logarithm, and not to the digits.
 const EXACT_EXPONENT_MAX: u128 = 100;
@@ -30,7 +32,7 @@ pub fn sqrt(value: Decimal) -> Option<Decimal> {
 
 pub fn exp(value: Decimal) -> Option<Decimal> {
     let exponent = (BigInt::from(value.units()) << FRACTION_BITS) / ten_to(value.scale());
-    fixed_exp(&exponent, approximate(value), &[value])
+    fixed_exp(&exponent, exp_scale(value, &[value]))
 }
 
 /// None unless the value is positive.
@@ -62,13 +64,18 @@ pub fn power(base: Decimal, exponent: Decimal) -> Option<Decimal> {
 
     let is_negative = base.units() < 0 && whole? % 2 != 0;
     let magnitude = Decimal::new(base.units().abs(), base.scale())?;
-    let product = fixed_ln(magnitude)? * exponent.units() / ten_to(exponent.scale());
-    let estimate = to_float(&product);
+    let logarithm = fixed_ln(magnitude)?;
 
-    let result = match whole {
-        Some(_) => scaled_exp(&product, estimate, whole_scale)?,
-        None => fixed_exp(&product, estimate, &[base, exponent])?,
+    // PostgreSQL estimates the size of the result from 8 digits of the logarithm.
+    let places = scale_of(8 - ln_weight(magnitude), &[]);
+    let estimate = multiply(ratio(&logarithm, &ONE, places)?, exponent)
+        .and_then(|product| round(product, places.into(), Rounding::Nearest));
+    let scale = match (whole, estimate) {
+        (None, Some(estimate)) => exp_scale(estimate, &[base, exponent]),
+        _ => whole_scale,
     };
+
+    let result = fixed_exp(&(logarithm * exponent.units() / ten_to(exponent.scale())), scale)?;
     if is_negative { super::negate(result) } else { Some(result) }
 }
 
@@ -116,12 +123,6 @@ fn approximate(value: Decimal) -> f64 {
     decimal::to_float(value.units(), value.scale())
 }
 
-/// Converts a number in fixed point. It is infinite beyond 2^63.
-fn to_float(fixed: &BigInt) -> f64 {
-    let infinity = if fixed.sign() == Sign::Minus { f64::NEG_INFINITY } else { f64::INFINITY };
-    i128::try_from(fixed >> (FRACTION_BITS - 64)).map_or(infinity, |n| n as f64 / 2_f64.powi(64))
-}
-
 fn is_one(value: Decimal) -> bool {
     value.units() == decimal::pow10(value.scale())
 }
@@ -130,7 +131,10 @@ fn is_one(value: Decimal) -> bool {
 fn ln_weight(value: Decimal) -> i32 {
     let x = approximate(value);
     if !(0.9..=1.1).contains(&x) {
-        return x.ln().abs().log10() as i32;
+        // PostgreSQL reads its first two groups of four digits.
+        let places = 4 - 4 * i64::from(leading_group(value).0);
+        let head = round(value, places, Rounding::TowardZero).map_or(x, approximate);
+        return head.ln().abs().log10() as i32;
     }
 
     // Near 1, the logarithm is about the distance from it.
@@ -166,15 +170,15 @@ fn fixed_ln(value: Decimal) -> Option<BigInt> {
     Some(integer_ln(units) - &*LN_10 * value.scale())
 }
 
-/// The power of e, with 16 significant digits or the scale of an operand.
-fn fixed_exp(exponent: &BigInt, estimate: f64, operands: &[Decimal]) -> Option<Decimal> {
-    let weight = (estimate.clamp(-EXPONENT_MAX, EXPONENT_MAX) * LOG10_E) as i32;
-    scaled_exp(exponent, estimate, scale_of(SIGNIFICANT - weight, operands))
+/// The scale of a power of e.
+fn exp_scale(exponent: Decimal, operands: &[Decimal]) -> u8 {
+    let weight = (approximate(exponent) * LOG10_E) as i32;
+    scale_of(SIGNIFICANT.saturating_sub(weight), operands)
 }
 
-fn scaled_exp(exponent: &BigInt, estimate: f64, scale: u8) -> Option<Decimal> {
-    if estimate.abs() > EXPONENT_MAX {
-        return Decimal::new(0, scale).filter(|_| estimate < 0.0);
+fn fixed_exp(exponent: &BigInt, scale: u8) -> Option<Decimal> {
+    if exponent.magnitude() > (&*ONE * EXPONENT_MAX).magnitude() {
+        return Decimal::new(0, scale).filter(|_| exponent.sign() == Sign::Minus);
     }
 
     let doublings = i32::try_from(exponent / &*LN_2).ok()?;

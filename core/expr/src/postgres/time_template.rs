@@ -280,6 +280,8 @@ struct Parsed {
     iso_year: Option<i64>,
     iso_week: Option<i64>,
     iso_day: Option<i64>,
+    /// From 0 for Monday. It selects a day only in a week.
+    named_day: i64,
     hour: i64,
     is_twelve_hour: bool,
     is_afternoon: bool,
@@ -342,8 +344,8 @@ impl Parsed {
             "TZM" => *self.offset.get_or_insert(0) += digits(2).filter(|n| n.0 < 60)?.0 * MINUTE,
             "MONTH" => self.month = Some(take_word(rest, &MONTHS)? + 1),
             "MON" => self.month = Some(take_word(rest, &MONTHS.map(|name| &name[..3]))? + 1),
-            "DAY" => _ = take_word(rest, &DAYS)?,
-            "DY" => _ = take_word(rest, &DAYS.map(|name| &name[..3]))?,
+            "DAY" => self.named_day = take_word(rest, &DAYS)?,
+            "DY" => self.named_day = take_word(rest, &DAYS.map(|name| &name[..3]))?,
             "AM" | "PM" | "A.M." | "P.M." => {
                 let words = if name.len() == 2 { ["AM", "PM"] } else { ["A.M.", "P.M."] };
                 self.is_afternoon = take_word(rest, &words)? == 1;
@@ -358,7 +360,8 @@ impl Parsed {
         if self.iso_year.or(self.iso_week).or(self.iso_day).is_some() {
             // Week 1 has 4 January.
             let fourth = midnight(self.iso_year?, 1, 4)? / DAY;
-            let days = (self.iso_week? - 1) * 7 + self.iso_day.unwrap_or(1) - 1;
+            let days =
+                (self.iso_week? - 1) * 7 + self.iso_day.map_or(self.named_day, |day| day - 1);
             let is_alone = self.year.or(self.month).or(self.day).or(self.day_of_year).is_none();
             return in_range((fourth - weekday(fourth) + days) * DAY).filter(|_| is_alone);
         }

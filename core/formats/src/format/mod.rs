@@ -480,7 +480,7 @@ pub fn check_json(text: &str) -> Result<(), String> {
     json::check(text.as_bytes())
 }
 #[doc(hidden)]
-pub use json::{write_text as write_json_text, write_value as write_json};
+pub use json::{is_same_member, write_text as write_json_text, write_value as write_json};
 
 /// Removes the UTF-8 byte-order mark that Windows programs write.
 pub(crate) fn strip_bom(text: &[u8]) -> &[u8] {

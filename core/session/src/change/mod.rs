@@ -162,16 +162,34 @@ impl<'a> Execution<'a> {
                 evaluator.of_values(names, rows, std::slice::from_ref(&self.change.text.parameters))
             }
             NewRows::Query(query) if query.copies_text_file() => {
-                // The second query repeats the warnings of the first.
-                let warnings = self.warnings.len();
-                let inferred = self.query(&query.without_rows()?)?;
-                self.warnings.truncate(warnings);
-
-                let query = query.with_file_types(&evaluator.file_types(names, &inferred)?)?;
-                evaluator.of_query(names, &self.query(&query)?)
+                self.file_rows(evaluator, names, query)
             }
             NewRows::Query(query) => evaluator.of_query(names, &self.query(query)?),
         }
+    }
+
+    /// Reads a text file with the types of the table.
+    fn file_rows(
+        &mut self,
+        evaluator: &Evaluator<'_>,
+        names: Option<&[String]>,
+        query: &Query,
+    ) -> Result<Columns> {
+        // The second query repeats the warnings of the first.
+        let warnings = self.warnings.len();
+        let inferred = self.query(&query.without_rows()?)?;
+        self.warnings.truncate(warnings);
+
+        let members: Vec<_> = inferred.names.iter().map(|(name, _)| name.clone()).collect();
+        let is_by_name = query.copies_json_objects()
+            && match names {
+                Some(listed) => members.iter().all(|name| listed.contains(name)),
+                None => members.iter().any(|name| evaluator.table.index(name).is_ok()),
+            };
+        let names = if is_by_name { Some(&members[..]) } else { names };
+
+        let query = query.with_file_types(&evaluator.file_types(names, &inferred)?)?;
+        evaluator.of_query(names, &self.query(&query)?)
     }
 
     fn insert(

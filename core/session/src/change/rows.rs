@@ -161,6 +161,7 @@ impl<'a> Evaluator<'a> {
         ) {
             (Bool | Int | Float | Date | Timestamp, SqlType::String) => Some((name, Type::String)),
             (Float, Decimal { .. } | Numeric) => Some((name, Type::Numeric)),
+            (Float, ty) if ty.is_integer() => Some((name, Type::Int)),
             _ => None,
         };
         Ok(inferred.names.iter().cloned().zip(targets).filter_map(exact).collect())

@@ -107,7 +107,7 @@ impl Binder<'_> {
             return Ok(None);
         }
 
-        let sums = "sum(_exact($1)), sum(_exact($1) * _exact($1))";
+        let sums = "sum(_exact($1)), sum(_exact_square($1))";
         let definition = format!("_{statistic}_of_sums(count($1), {divisor}, {sums})");
         self.expr(&instantiate(&definition, f, &[value])).map(Some)
     }
@@ -324,7 +324,7 @@ fn returns_records(function: &ast::ObjectName) -> bool {
 
 /// `typing::postgres` defines its list under the same name after an underscore.
 fn returns_set(name: &str) -> bool {
-    let is_helper = ["exact", "json_delete"].contains(&name)
+    let is_helper = ["exact", "exact_square", "json_delete"].contains(&name)
         || name.contains("s_to_json")
         || name.ends_with("_of_sums");
     !is_helper && postgres::is_function(&format!("_{name}"))

@@ -11,6 +11,7 @@ use crate::{Position, SqlType};
 use sqlparser::ast::{self, SetExpr};
 use std::rc::Rc;
 use wellhead_base::{Error, Result, SqlState};
+use wellhead_expr::expr::call;
 use wellhead_expr::sql::names;
 
 impl Binder<'_> {
@@ -157,8 +158,8 @@ impl Binder<'_> {
         let first = self.body(left)?;
         let output: Vec<_> = first.output.iter().map(|id| self.copy_column(*id)).collect();
         self.rename(&output, &cte.tree.alias)?;
-        // A step may add decimal places. UNION without ALL would tell equal values by their scales.
-        for id in output.iter().filter(|_| *quantifier == All) {
+        // A step may add decimal places.
+        for id in &output {
             if self.has_own_scales() && matches!(self.columns[*id].ty, SqlType::Decimal { .. }) {
                 self.columns[*id].ty = SqlType::Numeric;
             }
@@ -184,7 +185,11 @@ impl Binder<'_> {
                         format!("the step would round {}: cast it to {ty} before UNION", to.name);
                     return Err(error(position, &why).with_state(SqlState::DatatypeMismatch));
                 }
-                self.convert(value, &to.ty)
+                let value = self.convert(value, &to.ty)?;
+
+                // DataFusion would tell equal values by their scales.
+                let is_compared = to.ty == SqlType::Numeric && *quantifier != All;
+                Ok(if is_compared { call("_pg_trim_scale", [value]) } else { value })
             };
             let row = input.output.iter().zip(&output).map(cast).collect::<Result<_>>()?;
             inputs.push((input, row));

@@ -33,6 +33,16 @@ impl Query {
             && (has_extension(&file.name, CSV) || has_extension(&file.name, JSON))
     }
 
+    /// Whether such a query is `SELECT *` of JSON, whose members have no order.
+    pub fn copies_json_objects(&self) -> bool {
+        let is_all = |tree: &ast::Query| {
+            tree.body.as_select().is_some_and(|select| {
+                matches!(select.projection[..], [] | [SelectItem::Wildcard(_)])
+            })
+        };
+        has_extension(&self.relations[0].name, JSON) && self.rows().is_ok_and(|tree| is_all(&tree))
+    }
+
     /// The same query with `LIMIT 0`.
     pub fn without_rows(&self) -> Result<Query> {
         let limit = Some(E::value(ast::Value::Number("0".to_owned(), false)));
@@ -54,10 +64,10 @@ impl Query {
             op: ast::BinaryOperator::Eq,
             right: Box::new(E::value(ast::Value::SingleQuotedString(format!("{name}={ty}")))),
         };
-        // Only a number can be read from a number of JSON.
+        // The numbers of JSON have no other spelling to keep.
         let is_csv = has_extension(&self.relations[0].name, CSV);
         let applies =
-            |(name, ty): &&(String, Type)| is_free(name) && (is_csv || *ty != Type::String);
+            |(name, ty): &&(String, Type)| is_free(name) && (is_csv || *ty == Type::Numeric);
         let options: Vec<_> = types.iter().filter(applies).map(option).collect();
 
         let select = select_of(&mut tree);

@@ -144,6 +144,16 @@ fn struct_fields(ty: &Type) -> &[Field] {
     }
 }
 
+/// Whether a member with one of these names can fill a field with the other.
+pub fn is_same_member(a: &str, b: &str) -> bool {
+    let [a, b] = [a, b].map(|name| {
+        let mut folded = String::new();
+        fold(name, &mut folded);
+        folded
+    });
+    a == b
+}
+
 /// Lowers the case, and removes the underscores between words. `_id` remains different from `id`,
 /// and `x_1_1` from `x_11`.
 fn fold(name: &str, to: &mut String) {

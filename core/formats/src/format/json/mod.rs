@@ -38,6 +38,7 @@ mod tests;
 use super::{Column, Decoded, Decoder};
 use block::{BLOCK_ROWS, Block, RowSet, rows_of};
 pub(crate) use members::Members;
+pub use members::is_same_member;
 use shape::{Leaf, ShapeCache};
 use std::sync::Arc;
 pub(crate) use wellhead_expr::decode::json::{append, check, children, unescape};

@@ -19,6 +19,9 @@ use wellhead_expr::logical::SqlType;
 const QUOTIENT_SCALES: (u8, u8) = (20, 16);
 const SMALL_DIVISOR_DIGITS_MAX: u8 = 7;
 
+/// The square of a decimal with this scale has 30 digits before the point.
+const SQUARED_SCALE_MAX: u8 = 4;
+
 pub(super) const DEFINITIONS: &[Definition] = &[
     (&["round"], &[Numeric], |_, a| physical::call("round", a)),
     (&["round"], &[Float], |_, mut a| Ok(kernel("_pg_round", [a.remove(0).expr], SqlType::Float))),
@@ -76,6 +79,7 @@ pub(super) const DEFINITIONS: &[Definition] = &[
     (&["factorial"], &[Int], |pg, a| pg.convert(physical::call("factorial", a)?, &WHOLE_NUMERIC)),
     (&["_variance_of_sums"], &[Int, Int, Exact, Exact], |pg, a| of_sums(pg, "variance", a)),
     (&["_stddev_of_sums"], &[Int, Int, Exact, Exact], |pg, a| of_sums(pg, "stddev", a)),
+    (&["_exact_square"], &[Exact], square),
     // The mean of integers is a numeric.
     (&["_exact"], &[Exact], |_, mut a| Ok(a.remove(0))),
     (&["_exact"], &[Any], |_, mut a| Ok(plain(a.remove(0)))),
@@ -130,6 +134,15 @@ pub(super) fn negate(value: Typed) -> Result<Typed> {
         SqlType::Real => Ok(kernel("neg", [value.expr], SqlType::Real)),
         _ => engine::call("neg", vec![read_number(plain(value))?]),
     }
+}
+
+/// A long decimal has its own scale, so that its square can give up decimal places.
+fn square(pg: &Postgres, mut args: Vec<Typed>) -> Result<Typed> {
+    let mut value = args.remove(0);
+    if scale_of(&value) > SQUARED_SCALE_MAX {
+        value = pg.convert(value, &SqlType::Numeric)?;
+    }
+    pg.call("*", vec![value.clone(), value])
 }
 
 /// Takes a count, the divisor for it, a sum and a sum of squares.
