@@ -96,7 +96,7 @@ def test_a_declared_field_takes_what_an_assignment_takes(db, address):
 def test_a_load_has_the_types_of_a_declared_table(db, tmp_path):
     db.execute("CREATE TABLE parts (n int, version text)")
     (tmp_path / "invalid.csv").write_text("n,version\nx1,1\n")
-    with pytest.raises(ValueError, match='column "n" is string, but int'):
+    with pytest.raises(ValueError, match='"x1" is not a whole number'):
         db.load(tmp_path / "invalid.csv", "parts")
 
     (tmp_path / "parts.csv").write_text("n,version\n1,2.50\n")
@@ -139,7 +139,7 @@ def test_an_insert_takes_the_members_of_json_by_name(db, tmp_path):
 
 def test_a_load_fits_its_numbers_to_the_declared_ones(db, tmp_path):
     db.execute("CREATE TABLE ledger (id int, net_amount numeric(19,4), code text)")
-    (tmp_path / "a.jsonl").write_text('{"id": 1, "net_amount": 3.10}\n')
+    (tmp_path / "a.jsonl").write_text('{"id": "1", "net_amount": 3.10}\n')
     (tmp_path / "b.csv").write_text("ID,NetAmount,CODE\n2,825440000000707.52,1.10\n")
     for source in [tmp_path / "a.jsonl", tmp_path / "b.csv", [{"id": 3, "net_amount": Decimal(5)}]]:
         db.load(source, "ledger", again=True)

@@ -158,7 +158,7 @@ impl SampledFile {
     }
 
     fn declare(&mut self, declared: &[Column]) -> Result<()> {
-        use SqlType::{Decimal, Float, Int, Numeric};
+        use SqlType::{Bool, Decimal, Float, Int, Numeric};
 
         let is_csv = self.csv_sample().is_some();
         let is_text = is_csv || self.memo.json.get().is_some();
@@ -174,7 +174,8 @@ impl SampledFile {
                 (Decimal { .. }, Int | Float | Decimal { .. }) => true,
                 (Decimal { .. } | Numeric, Int | Float | Decimal { .. } | Numeric)
                 | (Int, Float) => is_text,
-                (Decimal { .. } | Numeric | SqlType::String, _) => is_csv,
+                (Int | Float | Decimal { .. } | Numeric, SqlType::String) => is_text,
+                (Bool | Int | Float | Decimal { .. } | Numeric | SqlType::String, _) => is_csv,
                 _ => false,
             };
             if applies && target.ty != column.ty {

@@ -11,7 +11,7 @@ import warnings
 from collections.abc import Sized
 from contextlib import nullcontext
 from itertools import chain, islice
-from typing import IO, Any, Callable, Dict, Iterable, List, Mapping, NamedTuple, Optional, Sequence, Tuple, Union
+from typing import IO, Any, Callable, Dict, Iterable, Iterator, List, Mapping, NamedTuple, Optional, Sequence, Tuple, Union
 
 from ._broker import Bootstrap, borrow, give_back, nearest_cluster
 from ._callbacks import synchronous
@@ -287,10 +287,25 @@ def _sources(source: Any) -> List[Tuple[str, Any]]:
         if type(source) in (list, tuple):
             head = [] if first is None else [_row(first)]
             return [("rows.jsonl", _Rows(head, rows, lambda: map(_row, source), True))]
-        # A generator may yield the same dict again, with other values.
-        head = [] if first is None else [dict(_row(row)) for row in chain([first], islice(rows, SAMPLE_ROWS - 1))]
-        return [("rows.jsonl", _Rows(head, rows, lambda: head, len(head) < SAMPLE_ROWS))]
+        return [("rows.jsonl", _sampled(rows if first is None else chain([_row(first)], rows)))]
     raise TypeError(f"load() takes a path, a file, a table or rows as dicts, not {type(source).__name__}")
+
+
+def _sampled(rows: Iterator[Any]) -> "_Rows":
+    """Rows that can be read only once, of which the first are held."""
+    head: List[Dict[str, Any]] = []
+    try:
+        for row in islice(rows, SAMPLE_ROWS):
+            head.append(dict(_row(row)))  # a generator may yield the same dict with other values
+    except Exception as e:
+        rows = _raising(e)
+    return _Rows(head, rows, lambda: head, len(head) < SAMPLE_ROWS)
+
+
+def _raising(error: Exception) -> Iterator[Any]:
+    """Leaves the error to the load, which reports it like that of any later row."""
+    yield from ()
+    raise error
 
 
 def _of_pandas(frame: Any) -> Any:
@@ -305,7 +320,7 @@ def _of_pandas(frame: Any) -> Any:
         def rows() -> Iterable[Dict[str, Any]]:
             return (dict(zip(named.columns, row)) for row in named.itertuples(index=False, name=None))
 
-        return _Rows([], rows(), rows)
+        return _Rows([], rows(), rows, True)
 
 
 def _index_as_columns(frame: Any) -> Any:

@@ -232,11 +232,11 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
     let mut stored = None;
     if existing.is_some() {
         declared = schema::declared(job)?;
-        stored = schema::of_target(&admin, job, &declared)?;
+        stored = schema::stored(&admin, job, &declared)?;
     }
 
-    let known = stored.as_ref().map_or(&[][..], |schema| &schema.value);
-    let mut files = SetInference::of(inputs, &job.options, known)?;
+    let known = [&declared[..], stored.as_ref().map_or(&[], |schema| &schema.value)].concat();
+    let mut files = SetInference::of(inputs, &job.options, &known)?;
     if !declared.is_empty()
         && job.shape.format.as_ref().is_none_or(|format| *format == Format::Json)
     {

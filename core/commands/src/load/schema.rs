@@ -1,7 +1,6 @@
 //! Compares the schema of a load with its topic's, and stores it.
 
 use super::settings::Job;
-use wellhead::streams::Format;
 use wellhead::streams::topic_schema::{self, Column, SqlType, TopicSchema, Types, common_type};
 use wellhead::{Admin, Error, Result};
 use wellhead_base::SqlState;
@@ -29,20 +28,18 @@ pub fn declared(job: &Job) -> Result<Vec<Column>> {
     Ok(columns.iter().map(|(name, ty)| Column::new(name, ty.widened())).collect())
 }
 
-/// The schema that the records of a load will join: the declared columns, and unless it is a
-/// replacement, the others of the topic.
-pub fn of_target(admin: &Admin, job: &Job, declared: &[Column]) -> Result<Option<TopicSchema>> {
-    let stored =
-        if job.replace { Ok(None) } else { topic_schema::fetch(admin, &job.topic, job.timeout) };
-    let stored = unless_denied(stored)?;
-    if declared.is_empty() {
-        return Ok(stored);
+/// The schema that new records will join, without the columns that SQL has declared. None for a
+/// replacement, and if the topic has none that may be read.
+pub fn stored(admin: &Admin, job: &Job, declared: &[Column]) -> Result<Option<TopicSchema>> {
+    if job.replace {
+        return Ok(None);
     }
 
-    let mut schema = stored.unwrap_or_else(|| TopicSchema::new(Format::Json, Vec::new()));
-    schema.value.retain(|column| declared.iter().all(|own| own.name != column.name));
-    schema.value.splice(..0, declared.iter().cloned());
-    Ok(Some(schema))
+    let mut stored = unless_denied(topic_schema::fetch(admin, &job.topic, job.timeout))?;
+    if let Some(schema) = &mut stored {
+        schema.value.retain(|column| declared.iter().all(|own| own.name != column.name));
+    }
+    Ok(stored)
 }
 
 fn unless_denied<T: Default>(read: Result<T>) -> Result<T> {

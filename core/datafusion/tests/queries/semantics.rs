@@ -11,9 +11,11 @@ use std::time::Duration;
 use wellhead_base::env::Rng;
 use wellhead_datafusion::Engine;
 use wellhead_query::scan::schema;
+use wellhead_sql::parse::{Grammar, parse_script};
 use wellhead_streams::ops::Functions;
-use wellhead_streams::sql::{self, Catalog, OneOffQuery};
+use wellhead_streams::sql::{Catalog, OneOffQuery};
 use wellhead_streams::{Chunk, Field, Format, Schema, TestDriver, Type};
+use wellhead_streams_plan::Plan;
 use wellhead_streams_sql::one_off_query;
 
 /// A column's values as JSON, as a record has them.
@@ -117,16 +119,22 @@ fn check(vectors: &str) {
 
 /// The same as [`asked`], from a continuous query over records with `i`, `n` and `x`.
 fn continuous(records: &[Option<&[u8]>], e: &str) -> wellhead_base::Result<Vec<String>> {
-    let mut session = sql::Session::new();
-    session.run(&format!(
+    // A stored query has the types of a one-off query, and an application does not.
+    let mut catalog = Catalog::new();
+    let mut plan = Plan::default();
+    let script = format!(
         "CREATE STREAM t (i bigint, n bigint, x float); CREATE STREAM out AS SELECT {e} AS x FROM t"
-    ))?;
-    let mut driver = TestDriver::new(session.plan(), Functions::default())?;
+    );
+    for parsed in parse_script(&script, Grammar::Application)? {
+        catalog.execute(&mut plan, &parsed.statement)?;
+    }
+
+    let mut driver = TestDriver::new(&plan, Functions::default())?;
     for record in records {
         driver.pipe("t", None, *record, 0)?;
     }
 
-    let fields = session.catalog().find("out")?.2.fields();
+    let fields = catalog.find("out")?.2.fields();
     let written = driver.read_all("out");
     let written: Vec<_> = written.iter().map(|record| record.value.as_deref()).collect();
     let column = Format::Json.decoder(fields)?.decode(&written).columns.remove(0);

@@ -280,7 +280,8 @@ mod tests {
     /// The binder or the grammar defines these, or they are helpers of other definitions.
     const ELSEWHERE: &str = "!= % * + - / < <= <> = > >= || and case coalesce exact \
         gen_random_uuid greatest ilike json_delete least not nullif or pairs_to_json \
-        pairs_to_jsonb pg_typeof position random rows_to_json similar unnest";
+        pairs_to_jsonb pg_typeof position random rows_to_json similar unnest exact_square \
+        stddev_of_sums variance_of_sums";
 
     #[test]
     fn the_reference_lists_the_functions_of_postgres() {

@@ -12,7 +12,10 @@ pub(super) const TABLE: &[Function] = &[
     }),
     function!("_pg_json_print"(Json), INVALID, |r| Some(r.json(0)?.to_json(Layout::Line))),
     function!("_pg_json_key"(Json), INVALID, |r| Some(r.json(0)?.to_json(Layout::Key))),
-    function!("_pg_json_order"(Json), INVALID, |r| Some(r.json(0)?.order_key())),
+    // A record's null member is not less than a number.
+    function!("_pg_json_order"(Json), INVALID, |r| {
+        r.json(0).filter(|value| !matches!(value, Json::Null)).map(|value| value.order_key())
+    }),
     // Equal values have equal texts.
     function!("_pg_json_canonical"(Json), INVALID, |r| {
         Some(JsonText(r.json(0)?.to_json(Layout::Key)))
