@@ -130,6 +130,16 @@ def test_an_insert_reads_a_file_with_the_types_of_its_table(db, tmp_path):
     ]
 
 
+def test_an_insert_reads_a_table_whose_name_is_that_of_a_file(db):
+    db.execute("""
+        CREATE TABLE "rates.csv" (x float8);
+        CREATE TABLE exact_rates (x numeric);
+        INSERT INTO "rates.csv" VALUES (1.5);
+        INSERT INTO exact_rates SELECT * FROM "rates.csv"
+    """)
+    assert rows(db, "SELECT * FROM exact_rates") == [(Decimal("1.5"),)]
+
+
 def test_an_insert_takes_the_members_of_json_by_name(db, tmp_path):
     db.execute("CREATE TABLE fees (id int, low numeric, high numeric)")
     (tmp_path / "a.jsonl").write_text('{"id": 1, "high": 7}\n{"id": 2, "low": 3, "high": 8}\n')

@@ -78,7 +78,7 @@ impl SetInference {
     /// Reads the columns that SQL has declared with their types, so that a value which the table
     /// could not read is refused. Fails for a CSV file that has none of them.
     pub fn declare(&mut self, declared: &[Column]) -> Result<()> {
-        self.files.iter_mut().try_for_each(|file| file.declare(declared))
+        self.files.iter_mut().try_for_each(|file| file.declare(declared, &self.given))
     }
 
     pub fn inputs(&self) -> impl Iterator<Item = &Input> {
@@ -157,7 +157,7 @@ impl SampledFile {
         }
     }
 
-    fn declare(&mut self, declared: &[Column]) -> Result<()> {
+    fn declare(&mut self, declared: &[Column], given: &ReadOptions) -> Result<()> {
         use SqlType::{Bool, Decimal, Float, Int, Numeric};
 
         let is_csv = self.csv_sample().is_some();
@@ -173,12 +173,13 @@ impl SampledFile {
             let applies = match (&target.ty, &column.ty) {
                 (Decimal { .. }, Int | Float | Decimal { .. }) => true,
                 (Decimal { .. } | Numeric, Int | Float | Decimal { .. } | Numeric)
-                | (Int, Float) => is_text,
-                (Int | Float | Decimal { .. } | Numeric, SqlType::String) => is_text,
+                | (Int, Float)
+                | (Int | Float | Decimal { .. } | Numeric, SqlType::String) => is_text,
                 (Bool | Int | Float | Decimal { .. } | Numeric | SqlType::String, _) => is_csv,
                 _ => false,
             };
-            if applies && target.ty != column.ty {
+            // An event time cannot be text.
+            if applies && target.ty != column.ty && given.time.as_ref() != Some(&column.name) {
                 self.overrides.set_type(&column.name, &target.ty.physical());
             }
         }

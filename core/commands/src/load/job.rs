@@ -15,6 +15,7 @@ use wellhead::admin::{NewTopic, OffsetSpec};
 use wellhead::streams::topic_schema::{SqlType, TopicSchema};
 use wellhead::streams::{Field, Format, Scalar, Type};
 use wellhead::{Admin, Code, Error, Producer, ProducerRecord, Result};
+use wellhead_base::SqlState;
 use wellhead_base::props::purpose::Purpose;
 use wellhead_files::{
     BadRow, Column, Finding, Input, Overrides, Reader, SetInference, TimeUnit, UnreadableRows,
@@ -230,8 +231,16 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
     let existing = find_topic(&admin, &job.topic, job.timeout)?;
     let mut declared = Vec::new();
     let mut stored = None;
+    let mut notices = Vec::new();
     if existing.is_some() {
-        declared = schema::declared(job)?;
+        match schema::declared(job) {
+            // A load does not wait for the end of a rolling upgrade.
+            Err(e) if e.sql_state() == SqlState::CannotConnectNow => notices.push(format!(
+                "topic {}: SQL is unavailable, so the types of a table were not applied",
+                job.topic
+            )),
+            columns => declared = columns?,
+        }
         stored = schema::stored(&admin, job, &declared)?;
     }
 
@@ -250,12 +259,10 @@ pub fn run(job: &Job, inputs: Vec<Input>, observer: &mut dyn LoadObserver) -> Re
     let (id, partitions, is_new) = ensure_topic(&admin, &job.new_topic(), job.timeout)?;
     planner.check_topic_limits(&plans).map_err(refused)?;
     let offsets = |spec| job.offsets(&admin, partitions, spec).ok();
+    notices.extend(admin.declare_purpose(&job.topic, Purpose::History, job.timeout));
     let outcome = Outcome {
         topic_created: is_new,
-        notices: admin
-            .declare_purpose(&job.topic, Purpose::History, job.timeout)
-            .into_iter()
-            .collect(),
+        notices,
         had_records: !(is_new || job.again || job.replace)
             && offsets(OffsetSpec::Earliest) != offsets(OffsetSpec::Latest),
         ..Outcome::default()

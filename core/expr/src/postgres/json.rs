@@ -4,6 +4,7 @@ use crate::Decimal;
 use crate::expr::json::{quote, text};
 use crate::expr::json_order;
 use std::cmp::Ordering;
+use std::fmt::Write;
 
 const DEPTH_MAX: usize = 128;
 
@@ -154,11 +155,11 @@ impl Json {
     fn write_order_key(&self, key: &mut String) {
         match self {
             Json::Array(all) => {
-                key.push_str(&format!("h{:010}", all.len()));
+                let _ = write!(key, "h{:010}", all.len());
                 all.iter().for_each(|element| element.write_order_key(key));
             }
             Json::Object(all) => {
-                key.push_str(&format!("i{:010}", all.len()));
+                let _ = write!(key, "i{:010}", all.len());
                 for (name, value) in all {
                     json_order::write_string(name, key);
                     value.write_order_key(key);

@@ -318,7 +318,7 @@ impl Parsed {
             // PostgreSQL ignores a quarter.
             "Q" => _ = digits(1)?,
             "SSSS" | "SSSSS" => {
-                self.within_hour += digits(5).filter(|n| n.0 < DAY / SECOND)?.0 * SECOND
+                self.within_hour += digits(5).filter(|n| n.0 < DAY / SECOND)?.0 * SECOND;
             }
             "MM" => self.month = Some(digits(2)?.0),
             "DD" => self.day = Some(digits(2)?.0),

@@ -155,14 +155,14 @@ impl<'a> Evaluator<'a> {
         use SqlType::{Bool, Date, Decimal, Float, Int, Numeric, Timestamp};
 
         let targets = self.targets(names, inferred.names.len())?;
-        let exact = |((name, own), column): ((String, SqlType), usize)| match (
-            own,
-            &self.table.columns[column].1,
-        ) {
-            (Bool | Int | Float | Date | Timestamp, SqlType::String) => Some((name, Type::String)),
-            (Float, Decimal { .. } | Numeric) => Some((name, Type::Numeric)),
-            (Float, ty) if ty.is_integer() => Some((name, Type::Int)),
-            _ => None,
+        let exact = |((name, own), column): ((String, SqlType), usize)| {
+            let ty = match (own, &self.table.columns[column].1) {
+                (Bool | Int | Float | Date | Timestamp, SqlType::String) => Type::String,
+                (Float, Decimal { .. } | Numeric) => Type::Numeric,
+                (Float, ty) if ty.is_integer() => Type::Int,
+                _ => return None,
+            };
+            Some((name, ty))
         };
         Ok(inferred.names.iter().cloned().zip(targets).filter_map(exact).collect())
     }

@@ -27,8 +27,10 @@ impl Query {
             _ => false,
         };
 
-        matches!(&select.from[..], [from] if from.joins.is_empty()
-            && matches!(from.relation, TableFactor::Table { .. }))
+        // The name of a topic may have such an extension too.
+        let is_file = |relation: &TableFactor| matches!(relation, TableFactor::Table { args, .. } if args.is_some() || self.annotations.files.contains(&file.position));
+
+        matches!(&select.from[..], [from] if from.joins.is_empty() && is_file(&from.relation))
             && select.projection.iter().all(is_column)
             && (has_extension(&file.name, CSV) || has_extension(&file.name, JSON))
     }
