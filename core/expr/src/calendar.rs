@@ -21,16 +21,18 @@ pub fn is_infinite(ms: i64) -> bool {
     ms.unsigned_abs().abs_diff(INFINITY_MS as u64) < 2 * DAY_MS as u64
 }
 
-/// The first day of a month in the first era. The month is clamped to 1..=12.
-fn first_of_month(year: i64, month: i64) -> NaiveDate {
-    let (year, month) = (year.rem_euclid(ERA_YEARS) as i32, month.clamp(1, 12) as u32);
-    NaiveDate::from_ymd_opt(year, month, 1).expect("every month has a first day")
-}
-
-/// Days since the epoch of a date (month 1 to 12).
+/// Days since the epoch of a date. The month is clamped to 1..=12.
+#[inline]
 pub fn days_of(year: i64, month: i64, day: i64) -> i64 {
-    let first = i64::from(first_of_month(year, month).num_days_from_ce());
-    year.div_euclid(ERA_YEARS) * ERA_DAYS + first + day - 1 - EPOCH
+    /// From 1 March of the year 0 to the epoch.
+    const EPOCH_FROM_MARCH: i64 = 719_468;
+
+    // A year that begins in March has its leap day at the end.
+    let month = month.clamp(1, 12);
+    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
+    let of_era = year.rem_euclid(ERA_YEARS);
+    let days = of_era * 365 + of_era / 4 - of_era / 100 + (153 * month + 2) / 5 + day - 1;
+    year.div_euclid(ERA_YEARS) * ERA_DAYS + days - EPOCH_FROM_MARCH
 }
 
 /// Year, month (1 to 12) and day (1 to 31) of a day since the epoch.
@@ -42,7 +44,9 @@ pub fn date_of(days: i64) -> (i64, i64, i64) {
 }
 
 pub fn days_in(year: i64, month: i64) -> i64 {
-    first_of_month(year, month).num_days_in_month().into()
+    let (year, month) = (year.rem_euclid(ERA_YEARS) as i32, month.clamp(1, 12) as u32);
+    let first = NaiveDate::from_ymd_opt(year, month, 1).expect("every month has a first day");
+    first.num_days_in_month().into()
 }
 
 /// Whether the text has a time of day that is no whole millisecond, such as `10:00:00.000123`.
@@ -103,6 +107,60 @@ pub fn parse(text: &str) -> Option<i64> {
 pub fn parse_micros(text: &str) -> Option<i64> {
     let (micros, is_exact) = read(text, false)?;
     is_exact.then_some(micros)
+}
+
+/// A faster [`parse_micros`] for what most encoders write: `2024-02-29T12:30:05`, then no, three or
+/// six digits of a fraction, and an optional `Z`. None for any other text.
+#[inline]
+pub(crate) fn parse_usual(text: &[u8]) -> Option<i64> {
+    let text = text.strip_suffix(b"Z").unwrap_or(text);
+    let date = DigitPairs::of(*text.first_chunk()?, *b"0000-00-")?;
+    let day = DigitPairs::of(*text.get(5..)?.first_chunk()?, *b"00-00T00")?.at(3);
+    let clock = DigitPairs::of(*text.get(11..)?.first_chunk()?, *b"00:00:00")?;
+    let micros = match text.len() {
+        19 => 0,
+        23 => {
+            let fraction = DigitPairs::of(*text.last_chunk()?, *b"0:00.000")?;
+            fraction.at(5) * 10_000 + fraction.at(7) * 100
+        }
+        26 => {
+            let fraction = DigitPairs::of(*text.last_chunk()?, *b"0.000000")?;
+            fraction.at(2) * 10_000 + fraction.at(4) * 100 + fraction.at(6)
+        }
+        _ => return None,
+    };
+
+    let (year, month) = (date.at(0) * 100 + date.at(2), date.at(5));
+    let [hour, minute, second] = [clock.at(0), clock.at(3), clock.at(6)];
+    let is_date =
+        (1..=12).contains(&month) && day > 0 && (day <= 28 || day <= days_in(year, month));
+    if !is_date || hour > 23 || minute > 59 || second > 59 {
+        return None;
+    }
+    let seconds = ((days_of(year, month, day) * 24 + hour) * 60 + minute) * 60 + second;
+    Some(seconds * 1_000_000 + micros)
+}
+
+/// Eight bytes of a text, which are read together.
+struct DigitPairs(u64);
+
+impl DigitPairs {
+    /// None unless the text has a digit at each `0` of the pattern, and its other bytes elsewhere.
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "the pattern must be a constant")]
+    fn of(text: [u8; 8], pattern: [u8; 8]) -> Option<DigitPairs> {
+        let digits = u64::from_le_bytes(text) ^ u64::from_le_bytes(pattern);
+
+        // The sum sets the high bit of a byte that exceeds 9, or 0 for a separator.
+        let room = u64::from_le_bytes(pattern.map(|byte| if byte == b'0' { 0x76 } else { 0x7f }));
+        let is_match = (digits | digits.wrapping_add(room)) & 0x8080_8080_8080_8080 == 0;
+        is_match.then(|| DigitPairs(digits * 10 + (digits >> 8)))
+    }
+
+    /// The number of two digits that begins at a position. After the last byte comes a zero.
+    fn at(&self, position: u32) -> i64 {
+        i64::from((self.0 >> (8 * position)) as u8)
+    }
 }
 
 /// A lenient [`parse`] for user input. Leading zeros may be omitted (`2024-2-9 8:05`), and so may
@@ -232,6 +290,26 @@ mod tests {
             assert_eq!(parse(text), ms, "{text}");
         }
     }
+
+    #[test]
+    fn the_faster_parser_agrees_or_declines() {
+        for usual in
+            ["2024-02-29T23:59:59.250001Z", "0001-12-31T10:00:00.250", "1999-11-30T09:09:09Z"]
+        {
+            assert_eq!(parse_usual(usual.as_bytes()), Some(parse_micros(usual).unwrap()));
+
+            for (at, byte) in (0..usual.len()).flat_map(|at| (b' '..=b'z').map(move |b| (at, b))) {
+                let mut text = usual.as_bytes().to_vec();
+                text[at] = byte;
+                for text in [&text[..], &text[..=at]] {
+                    let text = str::from_utf8(text).unwrap();
+                    let fast = parse_usual(text.as_bytes());
+                    assert!(fast.is_none() || fast == parse_micros(text), "{text}");
+                }
+            }
+        }
+    }
+
     #[test]
     fn dates_round_trip() {
         for day in (-800_000..3_000_000).step_by(17) {

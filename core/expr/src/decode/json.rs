@@ -20,6 +20,12 @@ pub fn check(bytes: &[u8]) -> Result<(), String> {
     scan.value(0).and_then(|_| scan.end()).map_err(|f| f.to_string())
 }
 
+#[inline]
+fn usual_time(value: &[u8]) -> Option<i64> {
+    let [b'"', text @ .., b'"'] = value else { return None };
+    calendar::parse_usual(text)
+}
+
 /// Appends a well-formed value.
 pub fn value(text: &[u8], escaped: bool, column: &mut Column) -> Result<(), String> {
     let first = text[0];
@@ -37,6 +43,10 @@ pub fn value(text: &[u8], escaped: bool, column: &mut Column) -> Result<(), Stri
         Type::Timestamp if number => {
             column.int(int(text).ok_or_else(|| mismatch(text, "a whole number of milliseconds"))?);
         }
+        Type::Timestamp if let Some(micros) = usual_time(text) => {
+            column.int(micros.div_euclid(1000));
+        }
+        Type::Micros { .. } if let Some(micros) = usual_time(text) => column.int(micros),
         Type::Timestamp if first == b'"' => {
             let ms = unquote(text, escaped).and_then(|t| {
                 calendar::parse(&t).ok_or_else(|| mismatch(text, "an ISO 8601 timestamp"))
