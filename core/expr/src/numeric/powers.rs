@@ -20,8 +20,17 @@ const EXPONENT_MAX: u8 = 100;
 /// A larger whole exponent is applied to the logarithm, and not to the digits.
 const EXACT_EXPONENT_MAX: u128 = 100;
 
+const STEPS: usize = 64;
+
+/// The series of a power converges fast for an exponent that is halved this many times.
+const HALVINGS: usize = 8;
+
 static ONE: LazyLock<BigInt> = LazyLock::new(|| BigInt::from(1) << FRACTION_BITS);
 static LN_2: LazyLock<BigInt> = LazyLock::new(|| double_atanh(&*ONE / 3));
+/// The logarithms of 1, 1 + 1/64 and so on. The series converges fast between two of them.
+static LN_STEPS: LazyLock<Vec<BigInt>> = LazyLock::new(|| {
+    (0..STEPS).map(|step| double_atanh(&*ONE * step / (2 * STEPS + step))).collect()
+});
 static LN_10: LazyLock<BigInt> = LazyLock::new(|| integer_ln(10));
 
 /// None for a negative value.
@@ -161,8 +170,11 @@ fn double_atanh(z: BigInt) -> BigInt {
 fn integer_ln(n: u128) -> BigInt {
     let bits = n.ilog2();
     let mantissa = (BigInt::from(n) << FRACTION_BITS) >> bits;
-    let z = ((&mantissa - &*ONE) << FRACTION_BITS) / (mantissa + &*ONE);
-    &*LN_2 * bits + double_atanh(z)
+    let steps = usize::try_from((&mantissa * STEPS) >> FRACTION_BITS).expect("it is below 2");
+    let below = &*ONE * steps / STEPS;
+
+    let z = ((&mantissa - &below) << FRACTION_BITS) / (mantissa + below);
+    &*LN_2 * bits + &LN_STEPS[steps - STEPS] + double_atanh(z)
 }
 
 fn fixed_ln(value: Decimal) -> Option<BigInt> {
@@ -182,7 +194,7 @@ fn fixed_exp(exponent: &BigInt, scale: u8) -> Option<Decimal> {
     }
 
     let doublings = i32::try_from(exponent / &*LN_2).ok()?;
-    let rest = exponent - &*LN_2 * doublings;
+    let rest = (exponent - &*LN_2 * doublings) >> HALVINGS;
     let mut sum = BigInt::ZERO;
     let mut term = ONE.clone();
     let mut n = 0_u32;
@@ -191,6 +203,9 @@ fn fixed_exp(exponent: &BigInt, scale: u8) -> Option<Decimal> {
         sum += &term;
         n += 1;
         term = ((term * &rest) >> FRACTION_BITS) / n;
+    }
+    for _ in 0..HALVINGS {
+        sum = (&sum * &sum) >> FRACTION_BITS;
     }
     ratio(&(sum << doublings.max(0)), &(&*ONE << (-doublings).max(0)), scale)
 }
