@@ -10,6 +10,9 @@ use wellhead_expr::{Field, Schema, Type};
 /// Starts the field name of a struct that stands for a logical type.
 const STAND_IN: &str = "\0";
 
+/// Further operands share the column of an earlier one with their type.
+const OWN_COLUMNS_MAX: usize = 32;
+
 type Build<'a> = &'a dyn Fn(Vec<Expr>) -> Expr;
 
 pub(super) fn call(name: &str, args: Vec<Typed>) -> Result<Typed> {
@@ -50,8 +53,14 @@ fn result_type(
             SqlType::Null if is_constant(value) => Expr::Lit(Scalar::Null),
             _ if lowered == ty.physical() && is_constant(value) => value.clone(),
             _ => {
-                fields.push(Field::new(placeholder(i), lowered));
-                col(placeholder(i))
+                // A schema finds a name in linear time.
+                let shared = fields.iter().find(|field: &&Field| field.ty == lowered);
+                if let Some(field) = shared.filter(|_| fields.len() >= OWN_COLUMNS_MAX) {
+                    col(&field.name)
+                } else {
+                    fields.push(Field::new(placeholder(i), lowered));
+                    col(placeholder(i))
+                }
             }
         };
         operands.push(match parameters {
