@@ -74,6 +74,11 @@ pub fn advance(
     is_ready: &dyn Fn(&Object) -> bool,
     has_stopped: &dyn Fn(&Object) -> bool,
 ) -> Option<Object> {
+    let EditState { awaits_ready, awaits_stop, compaction_pause, .. } = &object.edit;
+    if awaits_ready.is_empty() && awaits_stop.is_empty() && compaction_pause.is_none() {
+        return None;
+    }
+
     let open =
         |ids: &BTreeSet<ObjectId>, is_done: &dyn Fn(&Object) -> bool| -> BTreeSet<ObjectId> {
             ids.iter().copied().filter(|id| catalog.get(*id).is_some_and(|o| !is_done(o))).collect()
