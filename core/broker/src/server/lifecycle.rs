@@ -230,11 +230,14 @@ impl Node {
     }
 
     /// Syncs and unlocks the directories. Call it after `begin_stop`, with no request in flight.
-    pub async fn close(self: &Arc<Self>, tasks: &[Task<()>]) -> Result<(), LogError> {
+    pub async fn close(
+        self: &Arc<Self>,
+        tasks: impl IntoIterator<Item = &Task<()>>,
+    ) -> Result<(), LogError> {
         self.tier.finish().await;
         let tier = self.tier.clone();
         let _ = self.spawn_blocking(move || tier.store_archives()).await;
-        tasks.iter().for_each(Task::abort);
+        tasks.into_iter().for_each(Task::abort);
         self.tier.stop();
         tokio::join!(
             self.transactions.runtime.stop(),

@@ -107,6 +107,8 @@ struct BoundListeners {
 struct Running {
     server: Server,
     controller_server: Option<Server>,
+    /// Each owns the port of a listener that is not Kafka's.
+    listeners: Vec<Task<()>>,
     tasks: Vec<Task<()>>,
     /// Reports metadata changes to the extension, if there is one.
     notifier: Option<Task<()>>,
@@ -129,7 +131,13 @@ impl Running {
             server.stop(Duration::ZERO).await;
         }
         self.server.stop(grace).await;
-        node.close(&self.tasks).await
+        let closed = node.close(self.listeners.iter().chain(&self.tasks)).await;
+
+        // An aborted task keeps its port until the runtime drops it.
+        for listener in self.listeners {
+            let _ = listener.await;
+        }
+        closed
     }
 }
 
@@ -387,13 +395,13 @@ impl Instance {
             runtime.clone(),
         );
         node.start_probation();
-        let mut tasks = Vec::new();
+        let mut listeners = Vec::new();
         let bound = prepare_to_serve(&node, dir, install_extension)
-            .and_then(|()| bind_listeners(&node, dir, &server, &mut tasks));
+            .and_then(|()| bind_listeners(&node, dir, &server, &mut listeners));
         let BoundListeners { name, listening, admin, controller_server } = match bound {
             Ok(bound) => bound,
             Err(e) => {
-                abandon_startup(&node, server, tasks);
+                abandon_startup(&node, server, listeners);
                 return Err(e);
             }
         };
@@ -407,15 +415,22 @@ impl Instance {
         let owner = Owner { record: ownership.record.clone(), greeting };
 
         node.tier.open(dir);
-        tasks.extend(node.start());
+        let mut tasks = node.start();
         tasks.push(Task::spawn_on(&runtime, super::attached::watch_survivors(node.clone())));
         // A server may start before its machine's clock is set, and lives long enough to wait.
         let resumes_work = kind == BrokerKind::Embedded && !node.member();
         let maintenance = resumes_work.then(|| Maintenance::start(&node, settings));
         let notifier = extension::notify_of_changes(&node);
         owner::publish(dir, &node);
-        let running =
-            Running { server, controller_server, tasks, notifier, ownership, maintenance };
+        let running = Running {
+            server,
+            controller_server,
+            listeners,
+            tasks,
+            notifier,
+            ownership,
+            maintenance,
+        };
         let running = Arc::new(Mutex::new(Some(running)));
         // The task holds only weak references, so it ends with the node.
         let (sender, failed) = watch::channel(None);
